@@ -87,6 +87,8 @@ def test_a_resource_claim_uses_devices_of_its_classes():
     claim = {"metadata": {}, "spec": {"devices": {"requests": requests}}}
     kind, devices = ("resourceclaims", "resource.k8s.io"), "deviceclass.resource.k8s.io/devices"
     assert quota_usage.usage(*kind, claim, now_s=0) == {
+        "requests.deviceclass.resource.kubernetes.io/gpu": "5",
+        "requests.deviceclass.resource.kubernetes.io/nic": "32",
         "count/resourceclaims.resource.k8s.io": "1",
         f"gpu.{devices}": "5",
         f"nic.{devices}": "32",

@@ -239,3 +239,14 @@ def test_a_pod_that_waits_for_the_template_of_its_claim() -> None:
     roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
     diagnosis = diagnose("pods", waiting_pod, complete([waiting_pod, roomy]))
     assert "the ResourceClaimTemplate one-gpu does not exist" in diagnosis.cause
+
+
+def test_a_pod_that_waits_for_the_devices_of_an_extended_resource() -> None:
+    spec = {"extendedResourceName": "a.b/gpu"}
+    offered = {"apiVersion": "resource.k8s.io/v1", "kind": "DeviceClass", "metadata": {"name": "gpu"}, "spec": spec}
+    containers = [{"name": "c", "image": "i", "resources": {"requests": {"a.b/gpu": "1"}}}]
+    status = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}
+    waiting_pod = pod(status, nodeName="", containers=containers)
+    roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
+    diagnosis = diagnose("pods", waiting_pod, complete([waiting_pod, roomy, offered]))
+    assert "cannot allocate all claims" in diagnosis.cause

@@ -9,9 +9,11 @@ from datetime import datetime
 from math import ceil
 from typing import Any
 
-from minik8s.api import resource_lists
+from minik8s.api import device_quota, resource_lists
+from minik8s.api.device_quota import ClaimRelations
+from minik8s.api.extended_resources import can_have_class
 from minik8s.api.quantity import form_of, parse, render
-from minik8s.api.resource_lists import Amounts, is_extended
+from minik8s.api.resource_lists import Amounts
 from minik8s.api.selectors import Requirement
 
 Document = Mapping[str, Any]
@@ -30,11 +32,13 @@ _NAMED = frozenset(
 _OPERATORS = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
 
 
-def usage(plural: str, group: str, document: Document, *, now_s: float) -> Amounts:
-    """The amounts that one object counts against quotas."""
+def usage(
+    plural: str, group: str, document: Document, *, now_s: float, relations: ClaimRelations | None = None
+) -> Amounts:
+    """The amounts that one object counts against quotas. `relations` are those of a ResourceClaim."""
     amounts = {count_name(plural, group): "1"}
     if (plural, group) == _RESOURCE_CLAIMS:
-        return amounts | _device_usage(document)
+        return amounts | _device_usage(document, relations or ClaimRelations(), now_s)
     if group:
         return amounts
     if plural in _NAMED:
@@ -59,7 +63,7 @@ def is_about(plural: str, group: str, name: str) -> bool:
     if name == count_name(plural, group):
         return True
     if (plural, group) == _RESOURCE_CLAIMS:
-        return name.endswith(_DEVICES)
+        return name.endswith(_DEVICES) or _is_extended_request(name)
     if group:
         return False
     match plural:
@@ -125,13 +129,13 @@ def _compute_usage(requests: Amounts, limits: Amounts) -> Amounts:
     for name, amount in requests.items():
         if name in _COMPUTE or name.startswith("hugepages-"):
             usage_by_name[name] = usage_by_name[f"requests.{name}"] = amount
-        elif is_extended(name):
+        elif can_have_class(name):
             usage_by_name[f"requests.{name}"] = amount
     return usage_by_name | {f"limits.{name}": amount for name, amount in limits.items() if name in _COMPUTE}
 
 
 def _is_extended_request(name: str) -> bool:
-    return name.startswith("requests.") and is_extended(name.removeprefix("requests."))
+    return name.startswith("requests.") and can_have_class(name.removeprefix("requests."))
 
 
 def _service_usage(service: Document) -> Amounts:
@@ -164,18 +168,20 @@ def _claim_usage(claim: Document) -> Amounts:
     return usage_by_name
 
 
-def _device_usage(claim: Document) -> Amounts:
+def _device_usage(claim: Document, relations: ClaimRelations, now_s: float) -> Amounts:
     """Returns the devices that a ResourceClaim can get, by DeviceClass. Of alternatives, the largest counts."""
     counts: dict[str, int] = {}
     for request in ((claim.get("spec") or {}).get("devices") or {}).get("requests") or ():
         largest: dict[str, int] = {}
         for wanted in request.get("firstAvailable") or filter(None, [request.get("exactly")]):
-            name = f"{wanted.get('deviceClassName', '')}{_DEVICES}"
+            name = wanted.get("deviceClassName", "")
             count = _DEVICES_MAX if wanted.get("allocationMode") == "All" else wanted.get("count", 0)
             largest[name] = max(largest.get(name, 0), count)
         for name, count in largest.items():
             counts[name] = counts.get(name, 0) + count
-    return {name: str(count) for name, count in counts.items()}
+    charged = _pod_usage(relations.pod, now_s) if relations.pod else {}
+    extended = device_quota.extended_usage(counts, relations.resource_names, charged)
+    return {f"{name}{_DEVICES}": str(count) for name, count in counts.items()} | extended
 
 
 def _scope_requirements(quota: Document) -> list[Document]:

@@ -1,6 +1,7 @@
-"""Finds out which nodes lack the devices of a pod's ResourceClaims, with the scheduler's plugin."""
+"""Finds out which nodes lack the devices that a pod needs, with the scheduler's plugin."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
 
 from minik8s.api import resource_claims
 from minik8s.api.core_v1 import Pod
@@ -14,15 +15,20 @@ from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 
-def device_filters(
+class DeviceChecks(NamedTuple):
+    """What the plugin DynamicResources contributes to the results for a pod."""
+
+    filters: Mapping[str, Filter]
+    with_classes: Callable[[PodInfo], PodInfo] = lambda info: info
+
+
+def device_checks(
     pod: Pod,
     claims: Mapping[str, ResourceClaim],
     slices: Mapping[str, ResourceSlice],
     classes: Mapping[str, DeviceClass],
-) -> dict[str, Filter]:
-    """Returns the filter of the plugin DynamicResources for a pod with claims."""
-    if not (pod.spec and pod.spec.resourceClaims):
-        return {}
+) -> DeviceChecks:
+    """Returns the checks for a pod with claims or extended resources."""
     allocated = AllocatedDevices()
     for key, claim in claims.items():
         if resource_claims.is_allocated(claim):
@@ -42,7 +48,7 @@ def device_filters(
         )
     except dynamicresources.ClaimsUnavailable as error:
         refusal = (str(error),)
-        return {dynamicresources.NAME: lambda info, node: refusal}
+        return DeviceChecks({dynamicresources.NAME: lambda info, node: refusal})
 
     def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
         try:
@@ -50,4 +56,4 @@ def device_filters(
         except SchedulingError as error:
             return (str(error),)
 
-    return {dynamicresources.NAME: filter_node}
+    return DeviceChecks({dynamicresources.NAME: filter_node}, devices_of_pod.with_classes)

@@ -5,7 +5,7 @@ It runs the scheduler's plugins for each node, and tries changes until a node ac
 
 import copy
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from typing import Any, TypeVar, cast
 
@@ -23,7 +23,7 @@ from minik8s.control.scheduler.node_results import NodeResult, node_results
 from minik8s.control.scheduler.plugins import dynamicresources, nodeaffinity
 from minik8s.control.scheduler.plugins.nodevolumelimits import Attached
 from minik8s.control.scheduler.plugins.volumebinding import Storage
-from minik8s.control.scheduler.pod_info import pod_info
+from minik8s.control.scheduler.pod_info import PodInfo, pod_info
 from minik8s.control.scheduler.profile import Profile, profiles_of
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot, snapshot_of
 from minik8s.why.claims import diagnose_claim, diagnose_missing_claim
@@ -57,6 +57,7 @@ class Scheduling(msgspec.Struct, frozen=True):
     attached: Attached
     devices: Mapping[str, Filter]  # for the pod's ResourceClaims
     nodes: Mapping[str, Document]
+    with_classes: Callable[[PodInfo], PodInfo] = lambda info: info
 
     def results(self, pod: Document, node: Document | None = None) -> list[NodeResult]:
         """Returns the scheduler's results for all nodes, or for one node as it would be after a change."""
@@ -79,6 +80,7 @@ class Scheduling(msgspec.Struct, frozen=True):
             attached=self.attached,
             devices=self.devices,
             nodes=nodes,
+            with_classes=self.with_classes,
         )
 
 
@@ -273,20 +275,17 @@ def _scheduling(pod: Document, objects: ClusterObjects) -> Scheduling:
         _by_key(objects, "csinodes.storage.k8s.io", CSINode),
         _by_key(objects, "volumeattachments.storage.k8s.io", VolumeAttachment),
     )
-    return Scheduling(snapshot, Storage(*storage), attached, _device_filters(pod, objects), nodes)
+    if not dynamicresources.may_need_devices(typed(pod, Pod)):
+        return Scheduling(snapshot, Storage(*storage), attached, {}, nodes)
+    from minik8s.why.devices import device_checks  # Imported late: few pods need devices.
 
-
-def _device_filters(pod: Document, objects: ClusterObjects) -> Mapping[str, Filter]:
-    if not pod["spec"].get("resourceClaims"):
-        return {}
-    from minik8s.why.devices import device_filters  # Imported late: few pods have claims.
-
-    return device_filters(
+    filters, with_classes = device_checks(
         typed(pod, Pod),
         _by_key(objects, _DEVICES[0], ResourceClaim),
         _by_key(objects, _DEVICES[1], ResourceSlice),
         _by_key(objects, _DEVICES[2], DeviceClass),
     )
+    return Scheduling(snapshot, Storage(*storage), attached, filters, nodes, with_classes)
 
 
 def _by_key(objects: ClusterObjects, resource: str, model: type[T]) -> dict[str, T]:

@@ -1,7 +1,9 @@
 """Pods with ResourceClaims: which node they get, and what their claims say."""
 
+import pytest
+
 from minik8s.api import errors
-from minik8s.api.core_v1 import PODS
+from minik8s.api.core_v1 import NODES, PODS
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICES
 from tests.control.apiserver.harness import scenario
 from tests.control.scheduler.running import scheduling
@@ -197,3 +199,122 @@ async def test_a_lost_response_reserves_a_claim_once():
         assert devices(status) == [("n1", "gpu-0")]
         assert [user.name for user in status.reservedFor] == ["p"]
         assert transports[0].lost == {"", "status"}
+
+
+GPU = "example.com/gpu"
+
+
+async def extended_class(made):
+    await made.client.create(DEVICECLASSES, {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": GPU}})
+
+
+async def requesting(made, name, resource=GPU, count=1, **spec):
+    await made.pod(name, containers=[{"name": "c", "image": "i", "resources": {"limits": {resource: count}}}], **spec)
+
+
+async def claims(made):
+    return (await made.client.list(RESOURCECLAIMS, namespace="default")).items
+
+
+@scenario
+async def test_a_class_provides_extended_resources_until_its_devices_are_used():
+    async with scheduling(n1={}, n2={}) as made:
+        await offer(made, "n2", "gpu-0", "gpu-1", "gpu-2")
+        await requesting(made, "a", count=2)
+        assert f"2 Insufficient {GPU}" in await made.refusal_of("a")
+        await extended_class(made)
+        assert await made.node_of("a") == "n2"
+        [created] = await claims(made)
+        assert devices(created.status) == [("n2", "gpu-0"), ("n2", "gpu-1")]
+        assert [user.name for user in (*created.status.reservedFor, *created.metadata.ownerReferences)] == ["a", "a"]
+        status = (await made.get("a")).status.extendedResourceClaimStatus
+        assert status.resourceClaimName == created.metadata.name
+        assert [each.requestName for each in status.requestMappings] == ["container-0-request-0"]
+        for name in ("b", "c"):
+            await requesting(made, name, "deviceclass.resource.kubernetes.io/gpu")
+        assert await made.node_of("b") == "n2"
+        assert "2 cannot allocate all claims" in await made.refusal_of("c")
+        assert len(await claims(made)) == 2
+
+
+@scenario
+async def test_a_node_that_has_the_resource_itself_needs_no_claim():
+    async with scheduling() as made:
+        await extended_class(made)
+        await offer(made, "n1", "gpu-0")
+        await claim(made, "one")
+        await requesting(made, "a", resourceClaims=using("one"))
+        assert "cannot allocate all claims" in await made.refusal_of("a")
+        await made.client.patch(NODES, "n1", {"status": {"allocatable": {GPU: "1"}}}, subresource="status")
+        assert await made.node_of("a") == "n1"
+        assert [each.metadata.name for each in await claims(made)] == ["one"]
+        assert (await made.get("a")).status.extendedResourceClaimStatus is None
+        await requesting(made, "b")
+        assert f"Insufficient {GPU}" in await made.refusal_of("b")
+
+
+@scenario
+async def test_devices_of_a_class_are_scored_as_resources():
+    strategy = f"{{type: MostAllocated, resources: [{{name: {GPU}, weight: 1}}]}}"
+    text = f"profiles: [{{pluginConfig: [{{name: NodeResourcesFit, args: {{scoringStrategy: {strategy}}}}}]}}]"
+    async with scheduling(text, n1={}, n2={}, n3={}) as made:
+        await extended_class(made)
+        for node, count in (("n1", 9), ("n2", 4), ("n3", 8)):
+            await offer(made, node, *(f"gpu-{number}" for number in range(count)))
+        await requesting(made, "a", count=6)
+        assert await made.node_of("a") == "n3"
+        for name, node in (("b", "n3"), ("c", "n3"), ("d", "n2")):
+            await requesting(made, name)
+            assert await made.node_of(name) == node
+
+
+class Fails:
+    """A transport on which the first attempt of some requests fails, before or after it has had its effect."""
+
+    def __init__(self, inner, refused=(), lost=()):
+        self._inner = inner
+        self.refused, self.lost = set(refused), set(lost)
+
+    def __getattr__(self, name):
+        return getattr(self._inner, name)
+
+    async def call(self, request):
+        name = f"{request.verb} {request.resource} {request.subresource}".strip()
+        if name in self.refused:
+            self.refused.remove(name)
+            raise errors.StatusError("Forbidden", "refused", code=403)
+        response = await self._inner.call(request)
+        if name in self.lost:
+            self.lost.remove(name)
+            raise errors.timeout("the response was lost")
+        return response
+
+
+@pytest.mark.parametrize(
+    ("refused", "lost"),
+    [
+        ((), ("create resourceclaims", "patch resourceclaims status", "patch pods status")),
+        (("create resourceclaims",), ()),
+        (("patch resourceclaims status",), ()),
+        (("create pods binding",), ()),
+        (("create pods binding", "delete resourceclaims"), ()),
+    ],
+    ids=["responses lost", "no claim", "no allocation", "no binding", "claim left over"],
+)
+@scenario
+async def test_a_pod_has_one_claim_for_extended_resources_after_failures(refused, lost):
+    transports = []
+
+    def failing(transport):
+        transports.append(Fails(transport, refused, lost))
+        return transports[-1]
+
+    async with scheduling(through=failing) as made:
+        await extended_class(made)
+        await offer(made, "n1", "gpu-0")
+        await requesting(made, "p")
+        assert await made.node_of("p") == "n1"
+        [created] = await claims(made)
+        assert devices(created.status) == [("n1", "gpu-0")]
+        assert (await made.get("p")).status.extendedResourceClaimStatus.resourceClaimName == created.metadata.name
+        assert not transports[0].refused | transports[0].lost

@@ -2,8 +2,11 @@
 
     node chosen ─▶ devices count as in use ─▶ claim: finalizer, allocation, reservation ─▶ devices prepared ─▶ bound
 
-The caches start with the first pod that has claims: clusters without such pods need no watches for them. An allocation
-counts from the cycle on, until the cache shows it or its write has failed.
+The caches start with the first pod that has claims or extended resources: clusters without such pods need no watches
+for them. An allocation counts from the cycle on, until the cache shows it or its write has failed.
+
+The claim for extended resources is created here, and deleted if the pod cannot be bound: on another node, the pod may
+need another claim. If the deletion fails, or the scheduler ends before it, the pod's next attempt deletes the claim.
 """
 
 import asyncio
@@ -23,6 +26,7 @@ from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICE
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.scheduler.cycle import Filter, Ranking, SchedulingError
+from minik8s.control.scheduler.devices import extended_claim
 from minik8s.control.scheduler.devices.allocated import AllocatedDevices
 from minik8s.control.scheduler.devices.allocator import SelectorCompiler
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
@@ -52,7 +56,7 @@ class PodDeviceBinder:
     """Allocates devices to the ResourceClaims of pods that are being scheduled.
 
     Calls `on_change` when pods that lack devices may get some, and `on_claim` with the queue keys of the pods that wait
-    for a claim, when it changes.
+    for a claim, when it changes. `on_class` is called instead of `on_change` when a DeviceClass changes.
     """
 
     def __init__(
@@ -65,6 +69,7 @@ class PodDeviceBinder:
         compile_selector: SelectorCompiler,
         on_change: Callable[[], None],
         on_claim: Callable[[str], None],
+        on_class: Callable[[], None] | None = None,
     ) -> None:
         self._client = client
         self._clock = clock
@@ -80,7 +85,8 @@ class PodDeviceBinder:
         self._classes = Informer(client, DEVICECLASSES, clock=clock, rng=rng)
         self._claims.add_handler(self._claim_changed)
         self._slices.add_handler(self._slice_changed)
-        self._classes.add_handler(lambda *_: self._on_change())
+        self._classes.add_handler(lambda *_: (on_class or on_change)())
+        self._claims.add_index("extended", extended_claim.pod_uids)
         self._inventory: DeviceInventory | None = None  # None: has to be created again
         self._last_inventory = DeviceInventory(())
         self._allocated = AllocatedDevices()
@@ -104,13 +110,13 @@ class PodDeviceBinder:
             self._on_change()
 
     def notice(self, pod: Pod) -> None:
-        """Starts the caches if the pod has claims."""
-        if pod.spec is not None and pod.spec.resourceClaims:
+        """Starts the caches if the pod may need devices."""
+        if dynamicresources.may_need_devices(pod):
             self._needed.set()
 
     def holds(self, pod: Pod, queue_key: str) -> bool:
         """Whether the pod has to wait for the creation of its claims. It is then reported to `on_claim`."""
-        if not (pod.spec and pod.spec.resourceClaims):
+        if not dynamicresources.may_need_devices(pod):
             return False
         for key in resource_claims.claim_keys(pod):
             self._waiting.setdefault(key, set()).add(queue_key)
@@ -123,7 +129,7 @@ class PodDeviceBinder:
         return False
 
     def prepare(self, pod: Pod, binding_timeout_s: float) -> str:
-        """Prepares the cycle of a pod with claims. Returns why no node is suitable, or ""."""
+        """Prepares the cycle of a pod that may need devices. Returns why no node is suitable, or ""."""
         assert pod.metadata is not None
         self._cycles.pop(pod.metadata.uid or "", None)
         if not self._is_synced():
@@ -131,7 +137,7 @@ class PodDeviceBinder:
         if self._inventory is None:
             self._inventory = self._last_inventory = DeviceInventory(self._slices.items.values(), self._last_inventory)
         try:
-            self._cycles[pod.metadata.uid or ""] = dynamicresources.prepare(
+            cycle = dynamicresources.prepare(
                 pod,
                 dynamicresources.find_claims(pod, self._claims.items),
                 pending=self._pending,
@@ -144,7 +150,15 @@ class PodDeviceBinder:
             )
         except ClaimsUnavailable as error:
             return str(error)
+        cycle.obsolete = self._claims.by_index("extended", pod.metadata.uid or "")
+        if cycle.is_needed:
+            self._cycles[pod.metadata.uid or ""] = cycle
         return ""
+
+    def with_classes(self, info: PodInfo) -> PodInfo:
+        """Returns a prepared pod with the resources that DeviceClasses provide."""
+        cycle = self._cycles.get(info.uid)
+        return cycle.with_classes(info) if cycle else info
 
     def filters(self, info: PodInfo) -> dict[str, Filter]:
         """Returns the filter for a pod with claims."""
@@ -174,6 +188,7 @@ class PodDeviceBinder:
         cycle = self._cycles.get(info.uid)
         if cycle is None:
             return
+        cycle.extended = cycle.extended_claim_on(node)
         for claim, selected in cycle.selected(node):
             assert claim.metadata is not None and claim.metadata.uid is not None
             document = allocation(claim, selected, node, lambda: ids.new_uuid(self._rng))
@@ -201,7 +216,9 @@ class PodDeviceBinder:
         Raises SchedulingError and StatusError.
         """
         cycle = self._cycles.get(info.uid)
-        is_prepared = True
+        is_prepared, extended = True, None
+        if cycle and cycle.extended:
+            extended = await self._create_extended_claim(cycle)
         for claim in cycle.claims if cycle else ():
             assert cycle is not None and claim.metadata is not None and claim.metadata.uid is not None
             if resource_claims.is_reserved_for(info.pod, claim):
@@ -212,6 +229,8 @@ class PodDeviceBinder:
             cycle.unwritten.pop(claim.metadata.uid, None)
             cycle.reserved.append(claim)
             is_prepared &= dynamicresources.preparation(written)[0]
+        if extended or (info.pod.status and info.pod.status.extendedResourceClaimStatus):
+            await self._writes.set_extended_claim(info.pod, extended)
         return is_prepared
 
     async def wait_until_prepared(self, info: PodInfo, timeout_s: float) -> None:
@@ -232,7 +251,7 @@ class PodDeviceBinder:
             raise SchedulingError("device binding timeout") from None
 
     async def unreserve(self, info: PodInfo) -> None:
-        """Removes the reservations of a pod that could not be bound."""
+        """Removes the reservations of a pod that could not be bound, and its claim for extended resources."""
         cycle = self._cycles.get(info.uid)
         for claim in cycle.reserved if cycle else ():
             assert claim.metadata is not None
@@ -242,6 +261,11 @@ class PodDeviceBinder:
                 await self._patch(claim, patch, "status", STRATEGIC_MERGE_PATCH)
             except StatusError as error:
                 log.info("cannot remove the reservation of a claim", claim=key_of(claim), error=error.message)
+        for claim in cycle.obsolete if cycle else ():
+            try:
+                await self._delete(claim)
+            except StatusError as error:
+                log.info("cannot delete the claim for extended resources", claim=key_of(claim), error=error.message)
 
     async def deallocate(self, info: PodInfo) -> list[str]:
         """Takes the devices from a claim that keeps the pod from all nodes, if nobody else uses it.
@@ -251,6 +275,12 @@ class PodDeviceBinder:
         cycle = self._cycles.get(info.uid)
         if cycle is None:
             return []
+        for claim in cycle.obsolete:
+            try:
+                await self._delete(claim)
+            except StatusError as error:
+                raise SchedulingError(f"deleting ResourceClaim {key_of(claim)}: {error.message}") from error
+            return ["deletion of ResourceClaim completed"]
         for claim in cycle.claims:
             users = (claim.status and claim.status.reservedFor) or ()
             if key_of(claim) in cycle.unavailable and all(user.uid == info.uid for user in users):
@@ -261,6 +291,53 @@ class PodDeviceBinder:
                     raise SchedulingError(f"deallocating ResourceClaim {key_of(claim)}: {error.message}") from error
                 return ["deallocation of ResourceClaim completed"]
         return ["still not schedulable"]
+
+    async def _create_extended_claim(self, cycle: PodDevices) -> dict[str, Any]:
+        """Creates the claim for extended resources, and returns the pod's status about it. Raises SchedulingError."""
+        assert cycle.extended is not None and cycle.extended.claim.metadata is not None
+        # The name is chosen here, so that a repeated request cannot create a second claim.
+        document = cycle.extended.document(ids.new_suffix(self._rng))
+        meta = document["metadata"]
+        meta["finalizers"] = [resource_claims.FINALIZER]
+        try:
+            claim = await self._writes.until_known(lambda: self._create(document))
+        except StatusError as error:
+            name = f"{meta['namespace']}/{meta['name']}"
+            raise SchedulingError(f"create claim for extended resources {name}: {error.message}") from error
+        assert claim.metadata is not None and claim.metadata.uid is not None
+        cycle.claims, cycle.obsolete = [*cycle.claims, claim], [claim]
+        # The selected devices now count under the claim's real UID.
+        provisional = cycle.extended.claim.metadata.uid or ""
+        cycle.unwritten[claim.metadata.uid] = cycle.unwritten.pop(provisional)
+        self._pending.discard(provisional)
+        self._pending.add(claim.metadata.uid)
+        self._allocated.delete(provisional)
+        self._set_allocated(claim.metadata.uid, cycle.unwritten[claim.metadata.uid])
+        return {"resourceClaimName": claim.metadata.name, "requestMappings": cycle.extended.mappings}
+
+    async def _create(self, document: dict[str, Any]) -> ResourceClaim:
+        meta = document["metadata"]
+        try:
+            return await self._client.create(RESOURCECLAIMS, document, namespace=meta["namespace"])
+        except StatusError as error:
+            if error.reason != "AlreadyExists":
+                raise
+            claim = await self._client.get(RESOURCECLAIMS, meta["name"], namespace=meta["namespace"])
+            if extended_claim.pod_uids(claim) != [meta["ownerReferences"][0]["uid"]]:
+                raise
+            return claim
+
+    async def _delete(self, claim: ResourceClaim) -> None:
+        """Deletes a claim for extended resources at once: its pod has never run."""
+        meta = claim.metadata
+        assert meta is not None and meta.name is not None
+        patch = {"metadata": {"uid": meta.uid, "$deleteFromPrimitiveList/finalizers": [resource_claims.FINALIZER]}}
+        try:
+            await self._patch(claim, patch, patch_type=STRATEGIC_MERGE_PATCH)
+            await self._client.delete(RESOURCECLAIMS, meta.name, namespace=meta.namespace or "", uid=meta.uid)
+        except StatusError as error:
+            if error.reason != "NotFound":
+                raise
 
     async def _write(self, wanted: "_Reservation") -> ResourceClaim:
         """Writes the allocation and reservation of one claim. Raises SchedulingError if another client was faster."""
@@ -332,7 +409,8 @@ class PodDeviceBinder:
         elif type_ == "DELETED" or uid not in self._pending:
             self._pending.discard(uid)
             self._allocated.delete(uid)
-            if old is not None and resource_claims.is_allocated(old):
+            is_obsolete = type_ == "DELETED" and extended_claim.pod_uids(new)
+            if is_obsolete or (old is not None and resource_claims.is_allocated(old)):
                 self._on_change()
         self._changed.set()
         self._changed = asyncio.Event()

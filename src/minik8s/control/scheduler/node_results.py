@@ -5,7 +5,7 @@ remembers results.
 """
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
@@ -13,7 +13,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.control.scheduler import cycle
 from minik8s.control.scheduler.plugins import nodeaffinity, volumebinding
 from minik8s.control.scheduler.plugins.nodevolumelimits import Attached
-from minik8s.control.scheduler.pod_info import pod_info
+from minik8s.control.scheduler.pod_info import PodInfo, pod_info
 from minik8s.control.scheduler.profile import Profile
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 from minik8s.control.scheduler.volume_binder import volume_filters
@@ -37,9 +37,13 @@ def node_results(
     attached: Attached,
     devices: Mapping[str, cycle.Filter] | None = None,
     nodes: Sequence[NodeInfo] | None = None,
+    with_classes: Callable[[PodInfo], PodInfo] = lambda info: info,
 ) -> list[NodeResult]:
-    """Returns the results for the given nodes, or for all. `devices` has the filter for the pod's ResourceClaims."""
-    info = pod_info(pod)
+    """Returns the results for the given nodes, or for all.
+
+    `devices` has the filter for the pod's devices, and `with_classes` adds the resources that DeviceClasses provide.
+    """
+    info = with_classes(pod_info(pod))
     nodes = snapshot.nodes() if nodes is None else nodes
     if refusal := volumebinding.needs(pod, storage).refusal:
         return [NodeResult(node.name, volumebinding.NAME, (refusal,)) for node in nodes]

@@ -1,12 +1,12 @@
 """The properties of a pod that the scheduler needs, computed once: resource requests, host ports and affinity."""
 
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Any
 
 import msgspec
 
 from minik8s.api import quantity
-from minik8s.api.core_v1 import Pod
+from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import controller_of
 from minik8s.api.resource_lists import is_of_pods
 from minik8s.control.scheduler.affinity import Affinity, affinity_of
@@ -46,6 +46,8 @@ class PodInfo(msgspec.Struct, frozen=True):
     presence: str  # HERE, GOING or EXPECTED
     owner: str  # uid of the ReplicaSet, ReplicationController or StatefulSet; "": none
     priority: int
+    # During a cycle: the requested resources that DeviceClasses provide → counts all and used devices of a node.
+    class_devices: Mapping[str, Callable[[Node], tuple[int, int]]] = {}
 
     @property
     def asks_for_nodes(self) -> bool:
@@ -58,7 +60,7 @@ class PodInfo(msgspec.Struct, frozen=True):
         spec = self.pod.spec
         assert spec is not None
         constraints = (spec.nodeName, spec.nodeSelector, spec.affinity and spec.affinity.nodeAffinity, spec.tolerations)
-        amounts = (*self.requests.items(), *self.compared.items())
+        amounts = (*self.requests.items(), *self.compared.items(), *self.class_devices.items())
         return spec.schedulerName, msgspec.json.encode(constraints), amounts, self.host_ports
 
 

@@ -59,6 +59,10 @@ class PodWrites:
         """Removes the nominated node from a pod's status."""
         await self._patch_status(pod, {"nominatedNodeName": None})
 
+    async def set_extended_claim(self, pod: Pod, status: dict[str, Any] | None) -> None:
+        """Writes which ResourceClaim has the devices for the pod's extended resources; None: no claim."""
+        await self.until_known(lambda: self._patch_status(pod, {"extendedResourceClaimStatus": status}))
+
     async def until_known(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeats a write until its outcome is known. Raises StatusError only if it certainly had no effect."""
         backoff, is_in_doubt = Backoff(self._rng), False

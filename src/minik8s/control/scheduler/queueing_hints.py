@@ -34,6 +34,9 @@ VOLUMES = frozenset({volumebinding.NAME, volumezone.NAME, nodevolumelimits.NAME,
 DEVICES = frozenset({dynamicresources.NAME})
 """The plugin that depends on ResourceClaims, ResourceSlices and DeviceClasses."""
 
+DEVICE_CLASSES = DEVICES | {noderesources.FIT}
+"""The plugins that depend on DeviceClasses, which can provide resources that nodes lack."""
+
 
 def of_node(old: Node, new: Node) -> frozenset[str]:
     """Returns the plugins that a change of a node concerns; none for a heartbeat."""
@@ -46,7 +49,7 @@ def of_node(old: Node, new: Node) -> frozenset[str]:
     if old.spec.unschedulable != new.spec.unschedulable:
         plugins.add(nodeunschedulable.NAME)
     if (old.status and old.status.allocatable) != (new.status and new.status.allocatable):
-        plugins.add(noderesources.FIT)
+        plugins |= {noderesources.FIT, dynamicresources.NAME}
     if (old.status and old.status.declaredFeatures) != (new.status and new.status.declaredFeatures):
         plugins.add(nodedeclaredfeatures.NAME)
     return frozenset(plugins)

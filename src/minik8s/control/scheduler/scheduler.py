@@ -116,6 +116,7 @@ class Scheduler:
             compile_selector=compile_selector,
             on_change=lambda: self._queue.wake(queueing_hints.DEVICES),
             on_claim=self._queue.changed,
+            on_class=lambda: self._queue.wake(queueing_hints.DEVICE_CLASSES),
         )
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._budgets = Informer(client, PODDISRUPTIONBUDGETS, clock=clock, rng=rng)
@@ -228,20 +229,15 @@ class Scheduler:
             if concerned:
                 self._queue.wake(concerned)
         else:
-            if new.spec.resourceClaims:
-                self._claims_changed(key, old, new)
+            self._devices.notice(new)
+            if new.spec.resourceClaims and old is not None and _created_claims(old) != _created_claims(new):
+                self._queue.changed(key)
             if old is None or _nominated_node(old) != _nominated_node(new) or not self._is_waiting(new):
                 # Other status changes may be older than the scheduler's latest decision.
                 self._nominate(new)
             if old is None or old.spec != new.spec or old.metadata.labels != new.metadata.labels:
                 # A change of the status alone is this scheduler's own write.
                 self._enqueue(new)
-
-    def _claims_changed(self, key: str, old: Pod | None, new: Pod) -> None:
-        """Notes an unscheduled pod with ResourceClaims, which have been created when its status names them."""
-        self._devices.notice(new)
-        if old is not None and _created_claims(old) != _created_claims(new):
-            self._queue.changed(key)
 
     def _node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         assert new.metadata is not None and new.metadata.name is not None

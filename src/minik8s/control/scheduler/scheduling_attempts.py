@@ -133,13 +133,10 @@ class SchedulingAttempts:
         nodes, plugins = self._snapshot.nodes(), profile.enabled["preFilter"]
         if volumebinding.NAME in plugins and (refusal := self._volumes.needs(info.pod).refusal):
             return _refused(nodes, refusal, volumebinding.NAME)
-        has_claims = info.pod.spec is not None and bool(info.pod.spec.resourceClaims)
-        if (
-            has_claims
-            and dynamicresources.NAME in plugins
-            and (refusal := self._devices.prepare(info.pod, _binding_timeout_s(profile)))
-        ):
-            return _refused(nodes, refusal, dynamicresources.NAME)
+        if dynamicresources.NAME in plugins and dynamicresources.may_need_devices(info.pod):
+            if refusal := self._devices.prepare(info.pod, _binding_timeout_s(profile)):
+                return _refused(nodes, refusal, dynamicresources.NAME)
+            info = self._devices.with_classes(info)
         named_nodes = nodeaffinity.named_nodes(info) if nodeaffinity.NAME in plugins else None
         if named_nodes is not None:
             if not named_nodes:
@@ -201,7 +198,7 @@ class SchedulingAttempts:
         outcome, notes = Preemption(), []
         for name in profile.enabled["postFilter"] if decision.reasons else ():
             if name == defaultpreemption.NAME:
-                outcome = await self._preempt(profile, info, decision)
+                outcome = await self._preempt(profile, self._devices.with_classes(info), decision)
             elif name == dynamicresources.NAME:
                 notes += await self._devices.deallocate(info)
             elif profile.guests.has(name) and (node := await profile.guests.rescue(name, info, decision.reasons)):

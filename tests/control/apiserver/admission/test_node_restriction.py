@@ -113,6 +113,16 @@ NOT_ITSELF = "can only create pods with an owner reference set to itself"
             changed(OWN_POD, metadata__labels={"a": "b"}),
             'node "n1" cannot update labels through pod status',
         ),
+        (
+            write("Pod", "patch", subresource="status", old=OWN_POD),
+            OWN_POD | {"status": {"resourceClaimStatuses": [{"name": "gpu", "resourceClaimName": "other"}]}},
+            'node "n1" cannot update resource claim statues',
+        ),
+        (
+            write("Pod", "patch", subresource="status", old=OWN_POD),
+            OWN_POD | {"status": {"extendedResourceClaimStatus": {"resourceClaimName": "other"}}},
+            'node "n1" cannot update extended resource claim status',
+        ),
         (write("Pod", "delete", old=OTHER_POD), {}, 'node "n1" can only delete pods with spec.nodeName set to itself'),
         (
             write("Pod", "update", old=OWN_POD),

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, META, briefly, faults
+from tests.control.apiserver.resources.kinds import META, briefly, faults
 
 
 @pytest.mark.parametrize(
@@ -18,11 +18,3 @@ from tests.control.apiserver.resources.kinds import KINDS, META, briefly, faults
 )
 def test_a_class_of_devices_is_validated(spec, expected):
     assert briefly(faults("DeviceClass", META | {"spec": spec}), "spec.") == expected
-
-
-def test_a_name_that_pods_cannot_request_causes_a_warning():
-    named = META | {"spec": {"extendedResourceName": "a.b/gpu"}}
-    (warning,) = KINDS["DeviceClass"].warn(named, None)
-    assert warning.startswith("spec.extendedResourceName: has no effect")
-    assert KINDS["DeviceClass"].warn(named, named) == []
-    assert KINDS["DeviceClass"].warn(META | {"spec": {}}, None) == []

@@ -5,12 +5,14 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
+from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
+from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS
+from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.control.controllers.garbage_collection.resourcequota import ResourceQuotaController, count
 from tests.control.apiserver.admission.world import asks, cluster, pod
-from tests.control.apiserver.harness import scenario
+from tests.control.apiserver.harness import ADMIN, scenario
 from tests.control.apiserver.writes.client import refused
 from tests.control.controllers.running import controllers
 from tests.waiting import until
@@ -132,3 +134,40 @@ def test_equal_pods_are_counted_together_and_others_are_not():
     assert count(quota, [(PODS, pods)], now_s=0.0) == {"pods": "4", "requests.cpu": "1800m"}
     quota["spec"]["scopes"] = ["NotTerminating"]
     assert count(quota, [(PODS, pods)], now_s=0.0) == {"pods": "3", "requests.cpu": "1700m"}
+
+
+@scenario
+async def test_a_device_counts_once_whether_a_pod_or_a_claim_requests_it():
+    names = ("requests.a.b/gpu", "requests.deviceclass.resource.kubernetes.io/gpu")
+    names += ("gpu.deviceclass.resource.k8s.io/devices",)
+    async with cluster() as made, controllers(made.core.api, ResourceQuotaController):
+        client = Client(made.core.api.as_user(ADMIN), field_manager="test")
+
+        async def claim(name, count, **metadata):
+            requests = [{"name": "r", "exactly": {"deviceClassName": "gpu", "count": count}}]
+            document = {"metadata": {"name": name} | metadata, "spec": {"devices": {"requests": requests}}}
+            await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+            await client.create(RESOURCECLAIMS, document, namespace="default")
+
+        async def is_used(quota, *amounts):
+            status = (await client.get(RESOURCEQUOTAS, quota, namespace="default")).status
+            return status and status.used == dict(zip(names, map(str, amounts), strict=True))
+
+        async def limit(name):
+            quota = {"metadata": {"name": name}, "spec": {"hard": dict.fromkeys(names, "5")}}
+            await client.create(RESOURCEQUOTAS, quota, namespace="default")
+
+        await limit("q")
+        await until(lambda: is_used("q", 0, 0, 0))
+        await claim("own", 1)
+        await client.create(DEVICECLASSES, {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": "a.b/gpu"}})
+        await until(lambda: is_used("q", 1, 1, 1))
+        spec = {"containers": [{"name": "c", "image": "i", "resources": {"limits": {"a.b/gpu": "3"}}}]}
+        created = await client.create(PODS, {"metadata": {"name": "p"}, "spec": spec}, namespace="default")
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": created.metadata.uid, "controller": True}
+        of_pod = {"annotations": {"resource.kubernetes.io/extended-resource-claim": "true"}, "ownerReferences": [owner]}
+        await claim("extended", 3, **of_pod)
+        assert await is_used("q", 4, 4, 4)
+        assert "requests.a.b/gpu=3" in (await refused(claim("second", 3, **of_pod))).message
+        await limit("counted")
+        await until(lambda: is_used("counted", 4, 4, 4))

@@ -7,6 +7,7 @@ import runpy
 from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 from minik8s.api.core_v1 import PODS, PodResourceClaim
@@ -120,6 +121,23 @@ async def test_a_claim_is_prepared_once_and_released_after_its_last_pod(tmp_path
         await claims.release(second.metadata.uid)
         assert driver.log == ["prepare gpus", "unprepare gpus"]
         assert claims.load() == set()
+
+
+@scenario
+async def test_containers_get_the_devices_of_their_extended_resources(tmp_path):
+    async with node(tmp_path, Driver()) as made:
+        [pod] = await pods(made.client, "p")
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": pod.metadata.uid, "controller": True}
+        await made.client.patch(RESOURCECLAIMS, "gpus", {"metadata": {"ownerReferences": [owner]}}, namespace="default")
+        mapping = {"containerName": "a", "resourceName": "a.b/gpu", "requestName": "small"}
+        status = {"extendedResourceClaimStatus": {"resourceClaimName": "gpus", "requestMappings": [mapping]}}
+        spec = {"containers": [{"name": "a"}, {"name": "b"}]}
+        pod = msgspec.convert(msgspec.to_builtins(pod) | {"spec": spec, "status": status}, type(pod))
+        await made.claims.prepare(pod)
+        assert [[*made.claims.cdi_devices(pod, each)] for each in pod.spec.containers] == [
+            ["example.com/gpu=small"],
+            [],
+        ]
 
 
 @scenario

@@ -114,6 +114,11 @@ async def test_containers_get_healthy_devices_of_their_own(tmp_path):
             third = pod("third")
             with pytest.raises(DevicesUnavailable, match="Requested: 1, Available: 0"):
                 await kubelet.allocate(third, third.spec.containers[0])
+            # A container whose resource comes from a ResourceClaim needs nothing of the plugin.
+            mapping = {"containerName": "c", "resourceName": NAME, "requestName": "r"}
+            status = {"extendedResourceClaimStatus": {"resourceClaimName": "claim", "requestMappings": [mapping]}}
+            claiming = msgspec.convert(msgspec.to_builtins(third) | {"status": status}, Pod)
+            assert not (await kubelet.allocate(claiming, claiming.spec.containers[0])).environment
             assert DevicePlugins(tmp_path).load() == {"first", "second"}
             assert kubelet.statuses("second", "c") == [
                 {"name": NAME, "resources": [{"resourceID": "c", "health": "Healthy"}]}

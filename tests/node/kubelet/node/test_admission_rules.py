@@ -3,8 +3,8 @@
 import msgspec
 import pytest
 
-from minik8s.api.core_v1 import Node
-from minik8s.node.kubelet.node.admission_rules import refusal
+from minik8s.api.core_v1 import Node, PodStatus
+from minik8s.node.kubelet.node.admission_rules import refusal, shortage
 from tests.node.kubelet.factories import make_pod
 
 ALLOCATABLE = {"cpu": "2", "memory": "1Gi", "pods": "3"}
@@ -80,3 +80,11 @@ def test_a_runtime_that_takes_groups_from_images_takes_no_pod_that_forbids_it():
         verdict = refusal(pod, [], node, ALLOCATABLE, has_group_policies=False)
         assert (verdict and verdict.reason) == reason
         assert refusal(pod, [], node, ALLOCATABLE) is None
+
+
+def test_a_resource_that_a_claim_provides_is_not_counted():
+    pod, allocatable = asking(**{"a.b/gpu": "1"}), ALLOCATABLE | {"a.b/gpu": "0"}  # A device plugin was removed.
+    assert shortage(pod, [], allocatable).reason == "OutOfa.b/gpu"
+    mapping = {"containerName": "c", "resourceName": "a.b/gpu", "requestName": "r"}
+    status = {"extendedResourceClaimStatus": {"resourceClaimName": "claim", "requestMappings": [mapping]}}
+    assert shortage(msgspec.structs.replace(pod, status=msgspec.convert(status, PodStatus)), [], allocatable) is None

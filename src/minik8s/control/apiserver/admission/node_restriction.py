@@ -16,6 +16,11 @@ from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
 
 _CLAIM_STATUS = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
+# The misspelling is upstream's.
+_POD_CLAIMS = {
+    "resourceClaimStatuses": "resource claim statues",
+    "extendedResourceClaimStatus": "extended resource claim status",
+}
 
 
 class Objects(Protocol):
@@ -178,6 +183,11 @@ async def _pod(document: Document, attributes: AdmissionAttributes, node_name: s
                 raise attributes.refuse(f"{node} {why}")
             if _labels(document) != _labels(attributes.old or {}):
                 raise attributes.refuse(f"{node} cannot update labels through pod status")
+            # A node may read the claims that the status of its pods names.
+            status, old_status = document.get("status") or {}, (attributes.old or {}).get("status") or {}
+            for field, what in _POD_CLAIMS.items():
+                if (status.get(field) or None) != (old_status.get(field) or None):
+                    raise attributes.refuse(f"{node} cannot update {what}")
         case "eviction", _:
             pass  # `check_eviction` checks the pod's node.
         case subresource, _:

@@ -14,7 +14,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterable, Sequence
 
-from minik8s.api import quota_usage, resource_lists
+from minik8s.api import device_quota, quota_usage, resource_lists
+from minik8s.api.device_quota import ClaimRelations
 from minik8s.api.errors import StatusError
 from minik8s.api.quantity import parse
 from minik8s.api.resource_lists import Amounts
@@ -65,9 +66,15 @@ class ResourceQuota:
         """
         read = attributes.reader.get if is_newest else attributes.reader.recent
         quotas = [await read("resourcequotas", attributes.namespace, name) for name in names]
+        is_claim = (attributes.resource.plural, attributes.resource.group) == ("resourceclaims", "resource.k8s.io")
+        relations = await _relations(document, attributes) if is_claim else None
         try:
             charges = quota_updates(
-                [quota for quota in quotas if quota], document, attributes, now_s=self._clock.now_s()
+                [quota for quota in quotas if quota],
+                document,
+                attributes,
+                now_s=self._clock.now_s(),
+                relations=relations,
             )
         except StatusError:
             if is_newest:
@@ -77,11 +84,16 @@ class ResourceQuota:
 
 
 def quota_updates(
-    quotas: Iterable[Document], document: Document, attributes: AdmissionAttributes, *, now_s: float
+    quotas: Iterable[Document],
+    document: Document,
+    attributes: AdmissionAttributes,
+    *,
+    now_s: float,
+    relations: ClaimRelations | None = None,
 ) -> list[Rewrite]:
     """Returns the quota updates of one write. Raises StatusError Forbidden, as upstream's CheckRequest."""
     plural, group, old = attributes.resource.plural, attributes.resource.group, attributes.old
-    usage = quota_usage.usage(plural, group, document, now_s=now_s)
+    usage = quota_usage.usage(plural, group, document, now_s=now_s, relations=relations)
     if negative := sorted(name for name, amount in usage.items() if parse(amount) < 0):
         raise attributes.refuse(f"quota usage is negative for resource(s): {','.join(negative)}")
     charges = []
@@ -108,6 +120,17 @@ def quota_updates(
         key, revision = key_of(RESOURCEQUOTAS, attributes.namespace, name), int(quota["metadata"]["resourceVersion"])
         charges.append(Rewrite(key, revision, quota | {"status": status | {"used": after}}))
     return charges
+
+
+async def _relations(claim: Document, attributes: AdmissionAttributes) -> ClaimRelations:
+    """Reads the objects on which the usage of a new ResourceClaim depends."""
+    reader, namespace = attributes.reader, attributes.namespace
+    names = device_quota.resource_names(await reader.list("deviceclasses"))
+    owner = device_quota.owner_of(claim)
+    pod = await reader.get("pods", namespace, owner["name"]) if owner else None
+    if pod is None or not device_quota.is_claim_of(pod, claim, await reader.list("resourceclaims", namespace)):
+        return ClaimRelations(names)
+    return ClaimRelations(names, pod)
 
 
 def _refuse_excess(

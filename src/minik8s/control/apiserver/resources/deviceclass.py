@@ -27,19 +27,10 @@ def _validate(deviceclass: Document) -> list[Cause]:
     return causes
 
 
-def _warn(deviceclass: Document, old: Document | None) -> list[str]:
-    name = deviceclass["spec"].get("extendedResourceName")
-    if not name or (old is not None and old.get("spec", {}).get("extendedResourceName") == name):
-        return []
-    why = "has no effect: pods get devices of this class only through ResourceClaims, and stay Pending if they request "
-    return [f"spec.extendedResourceName: {why}{name}, unless a device plugin offers it"]
-
-
 DEVICECLASSES = Resource(
     resource_v1.DEVICECLASSES,
     returns_deleted=True,
     columns=(NAME, AGE),
     default=_default,
     validate=_validate,
-    warn=_warn,
 )

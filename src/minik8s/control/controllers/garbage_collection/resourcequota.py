@@ -9,16 +9,18 @@ its patch fails if the quota has changed since; then it counts again.
 Custom resources are not watched here: the controller lists those that a quota limits, and recounts them more often.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
-from minik8s.api import quota_usage, resource_lists
-from minik8s.api.core_v1 import RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
+from minik8s.api import device_quota, quota_usage, resource_lists
+from minik8s.api.core_v1 import PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
+from minik8s.api.device_quota import ClaimRelations
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of, split_key
 from minik8s.api.resource_lists import Amounts
+from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, ResourceClaim
 from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer, reach_all
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -31,8 +33,14 @@ _RESYNC_S = 300.0  # as upstream
 _CUSTOM_RESYNC_S = 15.0  # of quotas that limit custom kinds
 
 
-def count(quota: Any, objects: Sequence[tuple[Kind[Any], Iterable[Any]]], *, now_s: float) -> Amounts:
-    """Returns the usage of each resource that a quota limits."""
+def count(
+    quota: Any,
+    objects: Sequence[tuple[Kind[Any], Iterable[Any]]],
+    *,
+    now_s: float,
+    resource_names: Mapping[str, str] | None = None,
+) -> Amounts:
+    """Returns the usage of each resource that a quota limits. `resource_names` are those of DeviceClasses."""
     hard = quota["spec"].get("hard") or {}
     # Keep the charged usage of unknown resources, for example of a definition that does not exist yet.
     before = (quota.get("status") or {}).get("used") or {}
@@ -44,12 +52,37 @@ def count(quota: Any, objects: Sequence[tuple[Kind[Any], Iterable[Any]]], *, now
         names = [name for name in hard if quota_usage.is_about(kind.plural, kind.group, name)]
         if not names:
             continue
+        relations = _relations(objects, resource_names or {}) if kind is RESOURCECLAIMS else {}
         for item, number in _alike(items):
             document = msgspec.to_builtins(item)
             if quota_usage.in_scope(quota, kind.plural, kind.group, document):
-                usage = quota_usage.usage(kind.plural, kind.group, document, now_s=now_s)
+                related = relations.get(key_of(item)) if relations else None
+                usage = quota_usage.usage(kind.plural, kind.group, document, now_s=now_s, relations=related)
                 used = resource_lists.add(used, resource_lists.multiply(resource_lists.only(usage, names), number))
     return used
+
+
+def _relations(
+    objects: Sequence[tuple[Kind[Any], Iterable[Any]]], resource_names: Mapping[str, str]
+) -> dict[str, ClaimRelations]:
+    """Returns the objects on which the usage of each ResourceClaim of a namespace depends, by its key."""
+    by_kind = {kind.plural: items for kind, items in objects if kind in (PODS, RESOURCECLAIMS)}
+    pods = {pod.metadata.uid: pod for pod in by_kind.get(PODS.plural, ())}
+    relations = {}
+    earlier: dict[str, list[Any]] = {}  # claims by the UID of their pod
+    for claim in sorted(by_kind[RESOURCECLAIMS.plural], key=_age):
+        document = msgspec.to_builtins(claim)
+        relations[key_of(claim)] = ClaimRelations(resource_names)
+        if (owner := device_quota.owner_of(document)) and owner["uid"] in pods:
+            pod, siblings = msgspec.to_builtins(pods[owner["uid"]]), earlier.setdefault(owner["uid"], [])
+            if device_quota.is_claim_of(pod, document, siblings):
+                relations[key_of(claim)] = ClaimRelations(resource_names, pod)
+            siblings.append(document)
+    return relations
+
+
+def _age(claim: ResourceClaim) -> tuple[str, str]:
+    return str(claim.metadata and claim.metadata.creationTimestamp), key_of(claim)
 
 
 def _alike(items: Iterable[Any]) -> Iterable[tuple[Any, int]]:
@@ -78,7 +111,7 @@ def _counted_parts(item: Any) -> Any:
                 status and status.phase,
                 (meta.deletionTimestamp, meta.deletionGracePeriodSeconds),
             )
-        case Service() | PersistentVolumeClaim():
+        case Service() | PersistentVolumeClaim() | ResourceClaim():
             return item
     return None  # Objects of other kinds only count as one.
 
@@ -95,6 +128,7 @@ class ResourceQuotaController:
         self._context = context
         self._quotas = context.informer(RESOURCEQUOTAS)
         self._quotas.add_index("namespace", _namespaces)
+        self._classes = context.informer(DEVICECLASSES)
         self._definitions = context.informer(DEFINITIONS)
         self._kinds = [kind for kind in kinds if kind.namespaced]
         self._informers: dict[str, Informer[Any]] = {kind.plural: context.informer(kind) for kind in self._kinds}
@@ -104,7 +138,11 @@ class ResourceQuotaController:
     def watches(self) -> Iterable[Watch]:
         own = Watch(RESOURCEQUOTAS, lambda quota: [key_of(quota)])
         other_kinds = [kind for kind in self._kinds if kind is not RESOURCEQUOTAS]
-        return [own, *(Watch(kind, self._quotas_about(kind), _can_free_quota) for kind in other_kinds)]
+        classes = Watch(
+            DEVICECLASSES,
+            lambda _: [key for key, quota in self._quotas.items.items() if _limits(quota, RESOURCECLAIMS)],
+        )
+        return [own, classes, *(Watch(kind, self._quotas_about(kind), _can_free_quota) for kind in other_kinds)]
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace, name = split_key(key)
@@ -121,7 +159,8 @@ class ResourceQuotaController:
         hard = document["spec"].get("hard") or {}
         custom = await self._custom_objects(hard, namespace)
         objects += custom
-        used = count(document, objects, now_s=self._context.clock.now_s())
+        names = device_quota.resource_names(map(msgspec.to_builtins, self._classes.items.values()))
+        used = count(document, objects, now_s=self._context.clock.now_s(), resource_names=names)
         status = document.get("status") or {}
         before = {field: status.get(field) or {} for field in ("hard", "used")}
         after = {"hard": hard, "used": used}
@@ -179,6 +218,7 @@ def _charged_parts(pod: Pod) -> tuple[Any, ...]:
     containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
     return (
         status and status.phase in ("Failed", "Succeeded"),
+        status and status.extendedResourceClaimStatus,
         pod.metadata.deletionTimestamp is None,
         spec and spec.activeDeadlineSeconds,
         [container.resources for container in containers],

@@ -80,9 +80,20 @@ class Allocator:
         self.allocated = allocated
         self._steps = STEPS_MAX
         self._node = ""  # the one whose devices are tried
+        self._classes = classes
         self._compile = compile_selector
         self._selectors: dict[str, DeviceSelector] = {}
         self._counters: dict[tuple[str, str], dict[tuple[str, str], Fraction]] = {}
+
+    def with_claim(self, claim: ResourceClaim) -> "Allocator":
+        """Returns an allocator for the same claims and one more, which is the last."""
+        return Allocator(
+            [*self.claims, claim],
+            inventory=self.inventory,
+            allocated=self.allocated,
+            classes=self._classes,
+            compile_selector=self._compile,
+        )
 
     def allocate(self, node: Node) -> list[list[SelectedDevice]] | None:
         """Returns the devices for each claim; None if there are not enough on the node.
@@ -101,7 +112,11 @@ class Allocator:
 
     def is_selected(self, request: ParsedRequest, device: OfferedDevice) -> bool:
         """Whether a device has the properties that a request and its class demand."""
-        for owner, index, expression in request.selectors():
+        return self.matches(request.selectors(), device)
+
+    def matches(self, selectors: Iterable[tuple[str, int, str]], device: OfferedDevice) -> bool:
+        """Whether CEL expressions, each with its owner and index, select a device. Raises AllocationError."""
+        for owner, index, expression in selectors:
             result = device.matches.get(expression)
             if result is None:
                 if len(device.matches) >= _CACHED_RESULTS_MAX:

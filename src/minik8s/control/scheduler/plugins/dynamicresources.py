@@ -1,12 +1,15 @@
 """DynamicResources: a node must have the devices of the pod's ResourceClaims, or be able to get them. Pure.
 
-`device_binder` has the caches, and writes what is selected here.
+An extended resource that a DeviceClass provides needs a further claim, on each node that does not have the resource
+itself. `device_binder` has the caches, and writes what is selected here.
 """
 
 from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
-from minik8s.api import resource_claims
+from msgspec.structs import replace
+
+from minik8s.api import extended_resources, resource_claims
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.node_selectors import term_matches
@@ -19,9 +22,11 @@ from minik8s.control.scheduler.devices.allocator import (
     SelectedDevice,
     SelectorCompiler,
 )
+from minik8s.control.scheduler.devices.class_devices import ClassDevices, requested_classes
+from minik8s.control.scheduler.devices.extended_claim import ExtendedClaim, extended_claim
 from minik8s.control.scheduler.devices.inventory import DeviceInventory
 from minik8s.control.scheduler.devices.requests import AllocationError
-from minik8s.control.scheduler.pod_info import PodInfo
+from minik8s.control.scheduler.pod_info import PodInfo, requests_of
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "DynamicResources"
@@ -37,52 +42,82 @@ class PodDevices:
     """The ResourceClaims of a pod during one scheduling cycle, and the devices that they would get on each node."""
 
     def __init__(
-        self, claims: Sequence[ResourceClaim], allocator: Allocator | None, is_late: Mapping[str, bool]
+        self,
+        claims: Sequence[ResourceClaim],
+        allocator: Allocator,
+        is_late: Mapping[str, bool],
+        classes: Mapping[str, DeviceClass] | None = None,
     ) -> None:
-        """`allocator` is for the claims without devices; None if there are none.
+        """`allocator` is for the claims without devices.
 
-        `is_late` names claims whose devices could not be prepared.
+        `is_late` names claims whose devices could not be prepared. `classes` provide extended resources of the pod.
         """
         self.claims = claims
+        self.extended: ExtendedClaim | None = None  # the claim for extended resources on the selected node
+        self.obsolete: Sequence[ResourceClaim] = ()  # claims for extended resources whose attempt has failed
         self.unavailable: set[str] = set()  # keys of allocated claims that some node could not use
         self.unwritten: dict[str, Mapping[str, Any]] = {}  # new allocations by the claim's UID, until they are written
         self.reserved: list[ResourceClaim] = []  # claims that were reserved for the pod
         self._allocator = allocator
         self._is_late = is_late
+        self._classes = classes or {}
         self._selected: dict[str, list[list[SelectedDevice]]] = {}
+        self._lacking: dict[str, tuple[str, ...]] = {}  # node → the resources that it needs devices of classes for
+        self._variants: dict[tuple[str, ...], tuple[Allocator, ExtendedClaim | None]] = {(): (allocator, None)}
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether the plugin has anything to do for the pod."""
+        return bool(self.claims or self._classes or self.obsolete)
+
+    def with_classes(self, info: PodInfo) -> PodInfo:
+        """Returns the pod with the resources that DeviceClasses provide, for the plugins that count resources."""
+        counters = {name: ClassDevices(each, self._allocator).count for name, each in self._classes.items()}
+        return replace(info, class_devices=counters) if counters else info
 
     def selected(self, node: str) -> list[tuple[ResourceClaim, list[SelectedDevice]]]:
         """Returns the claims that have to be allocated, with their devices on a node."""
-        return list(zip(self._allocator.claims, self._selected[node], strict=True)) if self._allocator else []
+        allocator, _ = self._variants[self._lacking.get(node, ())]
+        return list(zip(allocator.claims, self._selected.get(node, ()), strict=True))
+
+    def extended_claim_on(self, node: str) -> ExtendedClaim | None:
+        """Returns the claim for extended resources on a node; None if the node has them itself."""
+        return self._variants[self._lacking.get(node, ())][1]
 
     def filter_node(self, info: PodInfo, node: NodeInfo) -> Sequence[str]:
         """Returns the reason why the node cannot provide the devices."""
         assert node.node is not None
-        if self._allocator is not None:
-            try:
-                selected = self._allocator.allocate(node.node)
-            except InvalidPools as error:
-                return (str(error),)
-            except AllocationError as error:
-                raise SchedulingError(f'running "{NAME}" filter plugin: {error}') from None
-            if selected is None:
-                return ("cannot allocate all claims",)
-            self._selected[node.name] = selected
+        if self.obsolete:
+            return ("cannot schedule extended resource claim",)
+        try:
+            allocator = self._allocator_for(info.pod, node)
+            selected = allocator.allocate(node.node) if allocator.claims else []
+        except InvalidPools as error:
+            return (str(error),)
+        except AllocationError as error:
+            raise SchedulingError(f'running "{NAME}" filter plugin: {error}') from None
+        if selected is None:
+            return ("cannot allocate all claims",)
+        self._selected[node.name] = selected
         unavailable = [key_of(claim) for claim in self.claims if not self._is_usable(claim, node.node)]
         self.unavailable.update(unavailable)
         return ("resourceclaim not available on the node",) if unavailable else ()
 
     def rank(self, nodes: Sequence[NodeInfo]) -> Sequence[int] | None:
         """Returns the scores of nodes: earlier alternatives of requests are better. None if there are none."""
-        if self._allocator is None or not any(
-            each.is_list for requests in self._allocator.requests for each in requests
-        ):
+        if not any(each.is_list for requests in self._allocator.requests for each in requests):
             return None
         return most_first([self._score(node.name) for node in nodes])
 
+    def _allocator_for(self, pod: Pod, node: NodeInfo) -> Allocator:
+        lacking = self._lacking[node.name] = tuple(name for name in self._classes if not node.allocatable.get(name))
+        if lacking not in self._variants:
+            extended = extended_claim(pod, {name: key_of(self._classes[name]) for name in lacking})
+            self._variants[lacking] = self._allocator.with_claim(extended.claim), extended
+        return self._variants[lacking][0]
+
     def _score(self, node: str) -> int:
         names = {each.request.name for selected in self._selected.get(node, ()) for each in selected}
-        assert self._allocator is not None
         return sum(
             _ALTERNATIVES_MAX - place
             for requests in self._allocator.requests
@@ -140,7 +175,12 @@ def prepare(
     except AllocationError as error:
         raise ClaimsUnavailable(str(error)) from None
     is_late = {key_of(claim): is_failed(claim, now_s, binding_timeout_s) for claim in claims}
-    return PodDevices(claims, allocator if missing else None, is_late)
+    return PodDevices(claims, allocator, is_late, requested_classes(requests_of(pod), classes.values()))
+
+
+def may_need_devices(pod: Pod) -> bool:
+    """Whether the pod has ResourceClaims, or requests resources that DeviceClasses can provide."""
+    return pod.spec is not None and (bool(pod.spec.resourceClaims) or extended_resources.is_requested_by(pod))
 
 
 def find_claims(pod: Pod, claims: Mapping[str, ResourceClaim]) -> list[ResourceClaim]:

@@ -41,6 +41,8 @@ def filter_node(info: PodInfo, node: NodeInfo, ignores: Ignored | None = None) -
         reasons.append("Too many pods")
     for name, request in info.requests.items():
         room = node.allocatable.get(name, 0)
+        if not room and name in info.class_devices:
+            continue  # DynamicResources looks for devices.
         if request > 0 and request > room - node.requested.get(name, 0) and not (ignores and ignores(name)):
             reasons.append(f"Insufficient {name}")
             is_too_small |= request > room
@@ -75,9 +77,11 @@ def score_by(strategy: ScoringStrategy) -> Score:
         for name, weight in resources:
             capacity = node.allocatable.get(name, 0)
             request = info.compared[name] if name in info.compared else info.requests.get(name, 0)
+            used = node.scored[name] if name in node.scored else node.requested.get(name, 0)
+            if not capacity and name in info.class_devices and node.node:
+                capacity, used = info.class_devices[name](node.node)
             if not capacity or not (request or name in _COMMON):
                 continue
-            used = node.scored[name] if name in node.scored else node.requested.get(name, 0)
             score = judge(used + request, capacity)
             if score or not is_zero_left_out:
                 total += score * weight
@@ -103,8 +107,10 @@ def score_balance_of(resources: Sequence[Weight]) -> Score:
         before, after = [], []
         for name in names:
             capacity, request = node.allocatable.get(name, 0), info.requests.get(name, 0)
+            used = node.requested.get(name, 0)
+            if not capacity and name in info.class_devices and node.node:
+                capacity, used = info.class_devices[name](node.node)
             if capacity and (request or name in _COMMON):
-                used = node.requested.get(name, 0)
                 before.append(min(1.0, used / capacity))
                 after.append(min(1.0, (used + request) / capacity))
         return 50 + _halved(50 + _balance(after) - _balance(before))

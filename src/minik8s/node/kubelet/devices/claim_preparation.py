@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from minik8s.api import resource_claims
+from minik8s.api import extended_resources, resource_claims
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim
@@ -103,14 +103,15 @@ class ClaimPreparation:
 
     def cdi_devices(self, pod: Pod, container: Container) -> Iterable[str]:
         """Returns the CDI names of the devices that a container of a prepared pod uses."""
-        used = (container.resources and container.resources.claims) or ()
+        used = [(use.name, use.request) for use in (container.resources and container.resources.claims) or ()]
+        used += [("", request) for request in extended_resources.claim_requests(pod, container.name)]
         assert pod.metadata is not None
         for reference in resource_claims.claims_of(pod):
             claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
-            for use in used:
-                if use.name == reference.name and claim is not None:
+            for name, request in used:
+                if name == reference.name and claim is not None:
                     for device in claim.devices:
-                        if device.belongs_to(use.request):
+                        if device.belongs_to(request):
                             yield from device.cdi_ids
 
     def statuses(self, pod: Pod, container: Container) -> list[Document]:

@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api import quantity
+from minik8s.api import extended_resources, quantity
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -118,7 +118,10 @@ class DevicePlugins:
         """Assigns devices to a container, which keeps them when it restarts. Raises DevicesUnavailable."""
         needs = ContainerDevices()
         limits = (container.resources and container.resources.limits) or {}
+        claimed = extended_resources.claimed_resources(pod, container.name)
         for resource, amount in limits.items():
+            if resource in claimed:
+                continue  # A driver provides it, for example after it has replaced the plugin.
             if resource not in self._seen and not any(each.resource == resource for each in self._assignments):
                 continue
             plugin = self._plugins.get(resource)

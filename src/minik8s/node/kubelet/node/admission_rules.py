@@ -7,7 +7,7 @@ and messages are upstream's.
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
-from minik8s.api import quantity
+from minik8s.api import extended_resources, quantity
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.node_selectors import wants
@@ -66,6 +66,8 @@ def missing(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[str, str])
         request = _number(name, requests[name])
         if name not in allocatable or request <= 0:
             continue  # The scheduler or a device plugin is responsible for resources that the node does not count.
+        if name in extended_resources.claimed_resources(pod):
+            continue  # The pod's ResourceClaim has the devices.
         taken, room = sum(requested(other, name) for other in other_pods), _number(name, allocatable[name])
         if request > room - taken:
             shortages[name] = request - (room - taken)
