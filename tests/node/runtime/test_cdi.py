@@ -4,7 +4,9 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.cdi import read_specs, with_devices
+from minik8s.node.runtime.cdi import hooks, read_specs, with_devices
+from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.engines.process import check_hooks
 from minik8s.node.runtime.errors import RuntimeFault
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -14,6 +16,8 @@ SPEC = {
     "containerEdits": {
         "env": ["DRIVER=1.0"],
         "mounts": [{"hostPath": "/lib/gpu", "containerPath": "/gpu", "options": ["ro"]}],
+        "hooks": [{"hookName": "createContainer", "path": "/bin/links", "args": ["links", "/gpu"]}],
+        "additionalGids": [0, 44],
     },
     "devices": [
         {
@@ -22,7 +26,7 @@ SPEC = {
         }
         for number in range(2)
     ]
-    + [{"name": "hooked", "containerEdits": {"hooks": [{"hookName": "createContainer", "path": "/bin/true"}]}}],
+    + [{"name": "hooked", "containerEdits": {"hooks": [{"hookName": "never", "path": "/bin/true"}]}}],
 }
 
 
@@ -33,7 +37,12 @@ def container(*devices):
 def test_a_container_gets_what_its_devices_need(tmp_path):
     (tmp_path / "gpu.json").write_text(json.dumps(SPEC))
     (tmp_path / "notes.txt").write_text("not a specification")
-    config = with_devices(container("0", "1"), read_specs([tmp_path, tmp_path / "missing"]))
+    (tmp_path / "broken.yaml").write_text("devices: [")
+    (tmp_path / "deleted.json").symlink_to("nowhere")
+    specs = read_specs([tmp_path, tmp_path / "missing"])
+    config = with_devices(container("0", "1"), specs)
+    assert hooks(config, specs) == {"createContainer": [{"path": "/bin/links", "args": ["links", "/gpu"]}]}
+    assert config.linux.security_context.supplemental_groups == [44]
     assert {each.key: each.value for each in config.envs} == {"DRIVER": b"1.0", "GPU_0": b"yes", "GPU_1": b"yes"}
     assert [(each.container_path, each.host_path, each.readonly) for each in config.mounts] == [
         ("/gpu", "/lib/gpu", True)
@@ -45,9 +54,15 @@ def test_a_container_gets_what_its_devices_need(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("device", "message"), [("9", "unresolvable CDI devices example.com/gpu=9"), ("hooked", "hooks are not supported")]
+    ("device", "message"), [("9", "unresolvable CDI devices example.com/gpu=9"), ("hooked", "invalid hook name .never")]
 )
 def test_a_container_does_not_start_without_its_devices(tmp_path, device, message):
     (tmp_path / "gpu.yaml").write_text(json.dumps(SPEC))
     with pytest.raises(RuntimeFault, match=message):
-        with_devices(container(device), read_specs([tmp_path]))
+        hooks(container(device), read_specs([tmp_path]))
+
+
+def test_the_engine_process_refuses_hooks(tmp_path):
+    bundle = Bundle("c1", tmp_path, container("0"), "s1", cri.PodSandboxConfig(), hooks={"poststop": [{"path": "/a"}]})
+    with pytest.raises(RuntimeFault, match="cannot run hooks"):
+        check_hooks(bundle)

@@ -1,57 +1,89 @@
 """Adds devices to containers as CDI specifications (Container Device Interface) describe them.
 
 Drivers write the specifications, as JSON or YAML files. `with_devices` (pure) applies them to a container's
-configuration: environment variables, device nodes and mounts. Hooks are not supported.
+configuration: environment variables, device nodes, mounts and groups. CRI has no field for hooks, so `hooks` (pure)
+returns them for the engine.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 import yaml
 
+from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.errors import RuntimeFault
 from minik8s.wire.cri import api_pb2 as cri
+
+log = get_logger(__name__)
 
 DIRECTORIES = (Path("/etc/cdi"), Path("/var/run/cdi"))
 """Where the specifications are. Later directories take precedence."""
 
+Specs = Mapping[str, list[Mapping[str, Any]]]
+"""The full name of a device, `vendor.com/class=device` → what it changes in a container."""
 
-def read_specs(directories: Iterable[Path] = DIRECTORIES) -> dict[str, list[Mapping[str, Any]]]:
-    """Returns what each device changes in a container, by its full name: `vendor.com/class=device`."""
+_HOOKS = ("prestart", "createRuntime", "createContainer", "startContainer", "poststart", "poststop")
+_MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+
+
+def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
+    """Returns the devices of all valid specifications. An invalid file concerns only its own devices."""
     edits: dict[str, list[Mapping[str, Any]]] = {}
     for directory in directories:
         for path in sorted(directory.glob("*")) if directory.is_dir() else ():
             if path.suffix not in (".json", ".yaml"):
                 continue
             try:
-                spec = yaml.safe_load(path.read_text())
-                kind, common = spec["kind"], spec.get("containerEdits") or {}
-                for device in spec["devices"]:
-                    edits[f"{kind}={device['name']}"] = [common, device.get("containerEdits") or {}]
-            except (OSError, ValueError, yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
-                raise RuntimeFault("UNKNOWN", f"cannot read the CDI specification {path}: {error}") from error
+                spec = (json.loads if path.suffix == ".json" else yaml.safe_load)(path.read_text())
+                common = spec.get("containerEdits") or {}
+                edits |= {
+                    f"{spec['kind']}={device['name']}": [common, device.get("containerEdits") or {}]
+                    for device in spec["devices"]
+                }
+            except FileNotFoundError:
+                continue  # A driver has released the devices of another pod.
+            except (OSError, yaml.YAMLError, *_MALFORMED) as error:
+                log.warning("cannot read a CDI specification", path=str(path), error=repr(error))
     return edits
 
 
-def with_devices(config: cri.ContainerConfig, specs: Mapping[str, list[Mapping[str, Any]]]) -> cri.ContainerConfig:
+def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConfig:
     """Returns the configuration with the container's CDI devices. Raises RuntimeFault."""
-    names = [device.name for device in config.CDI_devices]
-    if missing := [name for name in names if name not in specs]:
-        raise RuntimeFault("UNKNOWN", f"CDI device injection failed: unresolvable CDI devices {', '.join(missing)}")
     changed = cri.ContainerConfig()
     changed.CopyFrom(config)
-    applied: list[Mapping[str, Any]] = []
-    for edits in (edits for name in names for edits in specs[name]):
-        if edits not in applied:
-            applied.append(edits)
+    try:
+        for edits in _edits(config, specs):
             _apply(edits, changed)
+    except _MALFORMED as error:
+        raise _failed(f"invalid containerEdits: {error!r}") from error
     return changed
 
 
+def hooks(config: cri.ContainerConfig, specs: Specs) -> dict[str, list[dict[str, Any]]]:
+    """Returns the hooks of the container's CDI devices, as `hooks` of an OCI configuration. Raises RuntimeFault."""
+    by_name: dict[str, list[dict[str, Any]]] = {}
+    try:
+        for hook in (hook for edits in _edits(config, specs) for hook in edits.get("hooks") or ()):
+            if hook["hookName"] not in _HOOKS:
+                raise _failed(f'invalid hook name "{hook["hookName"]}"')
+            optional = {field: hook[field] for field in ("args", "env", "timeout") if hook.get(field)}
+            by_name.setdefault(hook["hookName"], []).append({"path": hook["path"]} | optional)
+    except _MALFORMED as error:
+        raise _failed(f"invalid hook: {error!r}") from error
+    return by_name
+
+
+def _edits(config: cri.ContainerConfig, specs: Specs) -> list[Mapping[str, Any]]:
+    """Returns the changes for a container. Those that the devices of a specification have in common come once."""
+    names = [device.name for device in config.CDI_devices]
+    if missing := [name for name in names if name not in specs]:
+        raise _failed(f"unresolvable CDI devices {', '.join(missing)}")
+    return list({id(edits): edits for name in names for edits in specs[name]}.values())
+
+
 def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
-    if edits.get("hooks"):
-        raise RuntimeFault("UNIMPLEMENTED", "CDI device injection failed: hooks are not supported")
     for variable in edits.get("env") or ():
         key, _, value = variable.partition("=")
         config.envs.add(key=key, value=value.encode())
@@ -59,5 +91,15 @@ def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
         host_path, permissions = node.get("hostPath") or node["path"], node.get("permissions") or "rwm"
         config.devices.add(container_path=node["path"], host_path=host_path, permissions=permissions)
     for mount in edits.get("mounts") or ():
+        for index in reversed(range(len(config.mounts))):
+            if config.mounts[index].container_path == mount["containerPath"]:
+                del config.mounts[index]
         is_readonly = "ro" in (mount.get("options") or ())
         config.mounts.add(container_path=mount["containerPath"], host_path=mount["hostPath"], readonly=is_readonly)
+    for group in edits.get("additionalGids") or ():
+        if group and group not in config.linux.security_context.supplemental_groups:  # CDI ignores the group of root.
+            config.linux.security_context.supplemental_groups.append(group)
+
+
+def _failed(why: str) -> RuntimeFault:
+    return RuntimeFault("UNKNOWN", f"CDI device injection failed: {why}")

@@ -10,7 +10,10 @@ again.
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -72,12 +75,12 @@ class Container:
         if record.state == "exited":
             self.exited.set()
 
-    def prepare(self) -> None:
-        """Creates the container's files. Call it first, and once.
+    def prepare(self, hooks: Mapping[str, Any] | None = None) -> None:
+        """Creates the container's files. Call it first, and once. `hooks` are those of its devices.
 
         Raises RuntimeFault if it can never run, and OSError.
         """
-        prepared = self._engine.prepare(self.bundle)
+        prepared = self._engine.prepare(replace(self.bundle, hooks=hooks or {}))
         self.record.image_ref = prepared.image_ref
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)

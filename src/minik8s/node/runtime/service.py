@@ -207,9 +207,10 @@ class RuntimeService:
         return cri.ListPodSandboxResponse(items=sandboxes)
 
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
-        config = request.config
+        config, hooks = request.config, {}
         if config.CDI_devices:
-            config = cdi.with_devices(config, await asyncio.to_thread(cdi.read_specs))
+            specs = await asyncio.to_thread(cdi.read_specs)
+            config, hooks = cdi.with_devices(config, specs), cdi.hooks(config, specs)
         sandbox = self._all.sandbox(request.pod_sandbox_id)
         _check_ready(sandbox)
         if not config.metadata.name:
@@ -227,7 +228,7 @@ class RuntimeService:
         self._state.save_container(record)
         container = self._container(record, sandbox)
         try:
-            container.prepare()
+            container.prepare(hooks)
         except (OSError, RuntimeFault) as error:
             await container.discard()
             # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.

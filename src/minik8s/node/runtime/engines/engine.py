@@ -49,6 +49,7 @@ class Bundle(msgspec.Struct, frozen=True):
     sandbox_id: str
     sandbox: PodSandboxConfig
     runtime_handler: str = ""  # of the sandbox
+    hooks: Mapping[str, object] = {}  # of its devices, as in an OCI configuration; only for `Engine.prepare`
 
 
 class Prepared(msgspec.Struct, frozen=True):

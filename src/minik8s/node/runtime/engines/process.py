@@ -107,6 +107,7 @@ class ProcessEngine:
 
     def prepare(self, bundle: Bundle) -> Prepared:
         check_profiles(bundle)
+        check_hooks(bundle)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         if any(mount.image.image for mount in bundle.config.mounts):
             raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
@@ -222,6 +223,14 @@ def check_profiles(bundle: Bundle) -> None:
                 f'the engine "process" cannot apply the {name} profile "{profile.localhost_ref}". Use `minik8s up '
                 "--engine oci`"
             )
+
+
+def check_hooks(bundle: Bundle) -> None:
+    """Raises RuntimeFault if the container's devices need hooks, which only an OCI runtime can call."""
+    if bundle.hooks:
+        raise unimplemented(
+            'CDI device injection failed: the engine "process" cannot run hooks. Use `minik8s up --engine oci`'
+        )
 
 
 def check(bundle: Bundle) -> None:

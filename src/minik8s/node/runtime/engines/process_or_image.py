@@ -11,7 +11,7 @@ from pathlib import Path
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.engine import Bundle, Engine, EngineOptions, EngineUsage, Exit, Prepared, Program
-from minik8s.node.runtime.engines.process import PATH, ProcessEngine, check_profiles
+from minik8s.node.runtime.engines.process import PATH, ProcessEngine, check_hooks, check_profiles
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
 from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkSettings
@@ -91,6 +91,7 @@ class ProcessOrImageEngine:
     def prepare(self, bundle: Bundle) -> Prepared:
         if self._is_from_image(bundle):
             check_profiles(bundle)
+            check_hooks(bundle)
             return Prepared(self._rooted.prepare(bundle, self._pods[bundle.sandbox_id].ip))
         return self._programs.prepare(bundle)
 

@@ -38,6 +38,16 @@ def test_of_an_image_s_accounts_only_so_much_is_read_as_they_may_have(tmp_path):
     assert json.loads((home / "config.json").read_text())["process"]["user"]["uid"] == 1000
 
 
+def test_the_oci_runtime_gets_the_hooks_of_devices(tmp_path):
+    pod, config = cri.PodSandboxConfig(), cri.ContainerConfig(command=["sh"])
+    for part in (pod, config):
+        part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
+    hooks = {"createContainer": [{"path": "/bin/links"}]}
+    bundle, image = Bundle("c1", tmp_path, config, "s1", pod, hooks=hooks), Image("", (), (), 0, ImageConfig(), ())
+    make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), HostFeatures("x86_64", (), 0), target="")
+    assert json.loads((tmp_path / "config.json").read_text())["hooks"] == hooks
+
+
 @pytest.mark.parametrize(
     ("name", "number"),
     [

@@ -60,6 +60,8 @@ def make_bundle(
     user = users.resolve(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
     document = render(config, image.config, user, mounts, place, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
+    if bundle.hooks:
+        document["hooks"] = bundle.hooks
     (bundle.home / "config.json").write_text(json.dumps(document))
     overlay.lay_out(bundle.home, image.layers)
     return user

@@ -233,8 +233,8 @@ class OciEngine:
 
     def _mount_root(self, bundle: Bundle) -> None:
         """Mounts the container's root directory. Raises ProgramStartError."""
-        # A process that can mount file systems can make a read-only root writable.
-        is_fixed = bundle.config.linux.security_context.readonly_rootfs
+        # A process that can mount file systems can make a read-only root writable. Hooks of devices write to it, too.
+        is_fixed = bundle.config.linux.security_context.readonly_rootfs and not bundle.config.CDI_devices
         is_fixed = is_fixed and "CAP_SYS_ADMIN" not in granted(bundle.config, self._host)
         try:
             overlay.mount(bundle.home, is_fixed=is_fixed)
