@@ -1,4 +1,4 @@
-"""Unary gRPC load from h2load (Debian's nghttp2-client): bodies built beforehand, one call in flight per client."""
+"""gRPC and HTTP load from h2load (Debian's nghttp2-client): bodies built beforehand, one call in flight per client."""
 
 import asyncio
 import re
@@ -31,15 +31,26 @@ async def h2load(address: str, method: str, request: bytes, *, clients: int, sec
 
     A gRPC error hides in trailers, which h2load does not read: the caller must see that the request works.
     """
+    with tempfile.NamedTemporaryFile(prefix="minik8s-bench-") as body:
+        body.write(struct.pack(">BI", 0, len(request)) + request)
+        body.flush()
+        options = ("--data", body.name, "--header", "content-type: application/grpc", "--header", "te: trailers")
+        return await _run(f"http://{address}{method}", options, clients, seconds)
+
+
+async def h2load_http1(url: str, *, clients: int, seconds: float) -> Load:
+    """Repeat a GET over HTTP/1.1 from so many clients. Raises RuntimeError if any request fails."""
+    return await _run(url, ("--h1",), clients, seconds)
+
+
+async def _run(url: str, options: tuple[str, ...], clients: int, seconds: float) -> Load:
     with tempfile.TemporaryDirectory(prefix="minik8s-bench-") as directory:
-        body, log = Path(directory) / "body", Path(directory) / "log"
-        body.write_bytes(struct.pack(">BI", 0, len(request)) + request)
+        log = Path(directory) / "log"
         warm_up_s = min(seconds, _WARM_UP_S_MAX)
         process = await asyncio.create_subprocess_exec(
             "h2load", "--clients", str(clients), "--max-concurrent-streams", "1", "--threads", "1",
             "--duration", f"{round(seconds * 1000)}ms", "--warm-up-time", f"{round(warm_up_s * 1000)}ms",
-            "--data", str(body), "--log-file", str(log),
-            "--header", "content-type: application/grpc", "--header", "te: trailers", f"http://{address}{method}",
+            "--log-file", str(log), *options, url,
             stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
         )  # fmt: skip
         output = (await process.communicate())[0].decode()
