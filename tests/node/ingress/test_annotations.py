@@ -31,6 +31,14 @@ def test_annotations_are_read(name: str, value: str, expected: IngressOptions):
         ("proxy-read-timeout", "0"),
         ("proxy-read-timeout", "-1"),
         ("backend-protocol", "FCGI"),
+        ("permanent-redirect", "ftp://a"),
+        ("permanent-redirect", "https://$host/a"),
+        ("temporal-redirect", "https://a\r\nX-A: 1"),
+        ("permanent-redirect-code", "200"),
+        ("app-root", "app"),
+        ("upstream-vhost", "a b"),
+        ("cors-allow-headers", "A\nB"),
+        ("cors-max-age", "-1"),
     ],
 )
 def test_a_value_that_cannot_be_read_counts_as_not_given(name: str, value: str):

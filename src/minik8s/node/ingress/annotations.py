@@ -1,17 +1,21 @@
 """Parses the annotations of Ingresses: a subset of ingress-nginx's, under the same names. Pure.
 
 Other annotations are ignored, and invalid values count as missing. Both are reported, because a user who configures a
-password, for example, must learn that there is none.
+password, for example, must learn that there is none. An invalid source range closes the Ingress, as in ingress-nginx.
 """
 
 import re
 from collections.abc import Callable, Mapping
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any
 
 import msgspec
 
 PREFIX = "nginx.ingress.kubernetes.io/"
 _UNITS = {"": 1, "k": 1024, "m": 1024**2, "g": 1024**3}
+_SOURCE_RANGES = ("allowlist-source-range", "whitelist-source-range", "denylist-source-range")
+
+Networks = tuple[IPv4Network | IPv6Network, ...]
 
 
 class IngressOptions(msgspec.Struct, frozen=True):
@@ -25,6 +29,36 @@ class IngressOptions(msgspec.Struct, frozen=True):
     proxy_body_size: int = 1024**2  # bytes; 0: no limit
     proxy_connect_timeout: float = 5.0  # seconds
     proxy_read_timeout: float = 60.0  # seconds between two reads
+    allowlist_source_range: Networks = ()
+    whitelist_source_range: Networks = ()  # the older name of the allowlist
+    denylist_source_range: Networks = ()
+    is_closed: bool = False  # a source range is invalid
+    permanent_redirect: str = ""
+    permanent_redirect_code: int = 301
+    temporal_redirect: str = ""
+    temporal_redirect_code: int = 302
+    app_root: str = ""
+    upstream_vhost: str = ""
+    x_forwarded_prefix: str = ""
+    enable_cors: bool = False
+    cors_allow_origin: tuple[str, ...] = ("*",)
+    cors_allow_methods: str = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
+    cors_allow_headers: str = (
+        "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"
+    )
+    cors_expose_headers: str = ""
+    cors_allow_credentials: bool = True
+    cors_max_age: int = 1728000  # seconds
+
+    def allows(self, client: str) -> bool:
+        """Returns whether the source ranges allow requests from an IP address."""
+        allowed = self.allowlist_source_range or self.whitelist_source_range
+        if not allowed and not self.denylist_source_range:
+            return True
+        address = ip_address(client)
+        if any(address in network for network in self.denylist_source_range):
+            return False
+        return not allowed or any(address in network for network in allowed)
 
 
 def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
@@ -40,6 +74,8 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
             values[name.replace("-", "_")] = read(text.strip())
         except ValueError as error:
             faults.append(f"{PREFIX}{name}: {text!r} is not {error}")
+            if name in _SOURCE_RANGES:
+                values["is_closed"] = True
     return IngressOptions(**values), faults
 
 
@@ -69,6 +105,35 @@ def _seconds(text: str) -> float:
     return float(match[1])
 
 
+def _networks(text: str) -> Networks:
+    try:
+        return tuple(ip_network(each.strip(), strict=False) for each in text.split(","))
+    except ValueError:
+        raise ValueError("a list of IP addresses and networks: all requests are refused") from None
+
+
+def _origins(text: str) -> tuple[str, ...]:
+    """Never fails, as the default would allow all origins. An invalid origin matches no request."""
+    return tuple(each.strip().lower() for each in text.split(",")) if text else ("*",)
+
+
+def _matching(pattern: str, expected: str, convert: Callable[[str], Any] = str) -> Callable[[str], Any]:
+    """Returns a reader of texts that match `pattern`. None of the patterns allows line breaks, which end a header."""
+
+    def read(text: str) -> Any:
+        if not re.fullmatch(pattern, text, re.ASCII):
+            raise ValueError(expected)
+        return convert(text)
+
+    return read
+
+
+_URL_CHARACTER = "[!-#%-~]"  # Printable, except for `$`, with which variables of nginx begin.
+_url = _matching(rf"https?://(?:{_URL_CHARACTER}|\$request_uri)+", "a URL without variables other than $request_uri")
+_path = _matching(f"/{_URL_CHARACTER}*", "a path without variables")
+_names = _matching(r"[\w*, -]+", "a list of names")
+_redirect_code = _matching("30[0-8]", "a status from 300 to 308", int)
+
 _READERS: dict[str, Callable[[str], Any]] = {
     "rewrite-target": str,
     "use-regex": _switch,
@@ -78,4 +143,19 @@ _READERS: dict[str, Callable[[str], Any]] = {
     "proxy-body-size": _size,
     "proxy-connect-timeout": _seconds,
     "proxy-read-timeout": _seconds,
+    **dict.fromkeys(_SOURCE_RANGES, _networks),
+    "permanent-redirect": _url,
+    "permanent-redirect-code": _redirect_code,
+    "temporal-redirect": _url,
+    "temporal-redirect-code": _redirect_code,
+    "app-root": _path,
+    "upstream-vhost": _matching(r"[\w.-]+(?::\d{1,5})?", "a host"),
+    "x-forwarded-prefix": _path,
+    "enable-cors": _switch,
+    "cors-allow-origin": _origins,
+    "cors-allow-methods": _names,
+    "cors-allow-headers": _names,
+    "cors-expose-headers": _names,
+    "cors-allow-credentials": _switch,
+    "cors-max-age": _matching(r"\d{1,10}", "a number of seconds", int),
 }

@@ -8,6 +8,8 @@ from collections.abc import Callable
 
 from multidict import CIMultiDict
 
+from minik8s.node.ingress.annotations import IngressOptions
+from minik8s.node.ingress.cors import allowing_headers
 from minik8s.node.ingress.exchange import ClientRequest, ProxyResponse, grpc_refusal, refusal, text_response
 from minik8s.node.ingress.forwarding import forward, request_for
 from minik8s.node.ingress.headers import host_of
@@ -44,10 +46,28 @@ class ReverseProxy:
             # The same text as ingress-nginx's, which users know.
             return text_response(404, "default backend - 404")
         options = route.options
+        if options.is_closed:
+            return refusal(503)
         wants_tls = options.force_ssl_redirect or (options.ssl_redirect and table.has_tls(host))
         if wants_tls and not client.connection.has_tls:
             port = "" if self._https_port == 443 else f":{self._https_port}"
-            return ProxyResponse(308, CIMultiDict({"Location": f"https://{host}{port}{target}"}))
+            return _redirect(308, f"https://{host}{port}{target}")
+        if redirect := _annotated_redirect(options, f"{client.scheme}://{authority}", path, target):
+            return redirect
+        cors = allowing_headers(options, client.headers.get("Origin", "")) if options.enable_cors else None
+        if cors and client.method == "OPTIONS":
+            return ProxyResponse(204, CIMultiDict(cors))
+        response = await self._forward(client, route, authority, path, target)
+        if cors:
+            response.headers.update(cors)
+        return response
+
+    async def _forward(
+        self, client: ClientRequest, route: IngressRoute, authority: str, path: str, target: str
+    ) -> ProxyResponse:
+        options = route.options
+        if not options.allows(client.connection.client):
+            return refusal(403)
         if options.proxy_body_size and int(client.headers.get("Content-Length", 0)) > options.proxy_body_size:
             return refusal(413)
         if not route.endpoints:
@@ -60,9 +80,25 @@ class ReverseProxy:
         )
         if options.rewrite_target and route.rule.is_regex:
             target = _rewritten(target, route, path)
-        return await forward(
-            client, self._upstream, backend, request_for(client, authority, target, options.proxy_body_size)
-        )
+        request = request_for(client, options.upstream_vhost or authority, target, options.proxy_body_size)
+        if options.x_forwarded_prefix:
+            request.headers["X-Forwarded-Prefix"] = options.x_forwarded_prefix
+        return await forward(client, self._upstream, backend, request)
+
+
+def _annotated_redirect(options: IngressOptions, origin: str, path: str, target: str) -> ProxyResponse | None:
+    """Returns the redirect that the annotations of an Ingress request; None if there is none."""
+    if options.app_root and path == "/":
+        return _redirect(302, origin + options.app_root)
+    if options.temporal_redirect:
+        return _redirect(options.temporal_redirect_code, options.temporal_redirect.replace("$request_uri", target))
+    if options.permanent_redirect:
+        return _redirect(options.permanent_redirect_code, options.permanent_redirect.replace("$request_uri", target))
+    return None
+
+
+def _redirect(status: int, url: str) -> ProxyResponse:
+    return ProxyResponse(status, CIMultiDict({"Location": url}))
 
 
 def _rewritten(target: str, route: IngressRoute, path: str) -> str:

@@ -83,6 +83,8 @@ def render(
         for rule in spec.rules or ():
             for path in (rule.http and rule.http.paths) or ():
                 hosts[rule.host or EVERY_HOST] += reader.routes(path)
+            if options.app_root:  # The proxy redirects `/`, also if no path of the rule matches it.
+                hosts[rule.host or EVERY_HOST].append(IngressRoute(PathRule("/", "Exact"), (), options))
         if spec.defaultBackend:
             route = IngressRoute(PathRule("/"), reader.endpoints(spec.defaultBackend), options)
             defaults.setdefault(bool(named), route)
