@@ -1,6 +1,6 @@
 """Where kubelets keep their data: in the cluster's directory, or where `--extra-config kubelet.root-dir` says.
 
-Manifests of CSI drivers and device plugins mount directories below /var/lib/kubelet, so users choose that directory to
+Manifests of CSI drivers mount directories below /var/lib/kubelet, so users choose that directory to
 apply them unchanged.
 """
 

@@ -11,11 +11,11 @@ import os
 import socket
 import struct
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from minik8s.kit.net import resolv
+from minik8s.kit.net.socket_paths import short_path
 from minik8s.kit.rootless.userspace_network import UserspaceNetwork, has_uplink
 
 Address = tuple[str, int]
@@ -76,23 +76,13 @@ class SocketBroker:
     def _request(self, request: dict[str, Any]) -> socket.socket:
         channel = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         try:
-            with _short(self._place) as place:
+            with short_path(self._place) as place:
                 channel.connect(place)
             channel.sendall(json.dumps(request).encode())
         except OSError:
             channel.close()
             raise
         return channel
-
-
-@contextlib.contextmanager
-def _short(place: Path) -> Iterator[str]:
-    """Yields a path of the file that is short enough for the address of a unix socket."""
-    directory = os.open(place.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        yield f"/proc/self/fd/{directory}/{place.name}"
-    finally:
-        os.close(directory)
 
 
 def _decode(answer: bytes) -> dict[str, Any]:
@@ -112,7 +102,7 @@ def open_gate(place: Path) -> socket.socket:
     new = place.with_name(f"{place.name}.new")
     new.unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    with _short(new) as name:
+    with short_path(new) as name:
         listener.bind(name)
     new.chmod(0o600)
     listener.listen(_BACKLOG)

@@ -8,7 +8,9 @@ exponential back-off. No call is sent twice. If no server can have processed a f
 """
 
 import asyncio
+import contextlib
 import functools
+import os
 import ssl
 from collections.abc import Sequence
 from pathlib import Path
@@ -19,6 +21,7 @@ from msgspec.structs import replace
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.net.socket_paths import PATH_BYTES_MAX, short_path
 from minik8s.kit.rpc import headers
 from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.client_connection import ClientConnection
@@ -162,7 +165,9 @@ class Channel:
             return ClientConnection(self.address, limits)
 
         if self._path is not None:
-            return (await loop.create_unix_connection(make, self._path, ssl=context, server_hostname=name))[1]
+            is_long = len(os.fsencode(self._path)) > PATH_BYTES_MAX
+            with short_path(Path(self._path)) if is_long else contextlib.nullcontext(self._path) as path:
+                return (await loop.create_unix_connection(make, path, ssl=context, server_hostname=name))[1]
         return (await loop.create_connection(make, self._host, self._port, ssl=context, server_hostname=name))[1]
 
     async def _connect(self) -> None:

@@ -186,7 +186,7 @@ class Kubelet:
         )
         self._announcer = CsiNodeWriter(client, name, rng)
         self._csidrivers = Informer(client, CSIDRIVERS, clock=clock, rng=rng)
-        dra_drivers, health = DraDrivers(), DeviceHealth(clock)
+        dra_drivers, health = DraDrivers(root=config.root), DeviceHealth(clock)
         self._health_monitor = HealthMonitor(dra_drivers, health, self._health_changed)
         self._devices = (
             None

@@ -230,3 +230,16 @@ async def test_the_driver_of_the_page_provides_a_device(tmp_path):
         request = dra.NodePrepareResourcesRequest(claims=[dra.Claim(uid="u", name="c", namespace="d")])
         response = await drivers.call("lamps.example.com", request)
         assert response.claims["u"].devices[0].cdi_device_ids == ["example.com/lamp=0"]
+
+
+@scenario
+async def test_a_driver_is_reached_in_the_directory_of_its_node_however_long_its_path(tmp_path):
+    root = tmp_path / ("n" * 110)
+    (root / "plugins").mkdir(parents=True)
+    (tmp_path / "short").symlink_to(root / "plugins")
+    driver, drivers = Driver(), DraDrivers(root=root)
+    async with serving(tmp_path / "short/dra.sock", {"k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin": driver}):
+        await drivers.admit(NAME, "/var/lib/kubelet/plugins/dra.sock", ["v1.DRAPlugin"])
+        await drivers.call(NAME, dra.NodePrepareResourcesRequest(claims=[dra.Claim(name="gpus")]))
+        await drivers.leave(NAME, "/var/lib/kubelet/plugins/dra.sock")
+    assert driver.log == ["prepare gpus"]

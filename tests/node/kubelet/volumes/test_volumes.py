@@ -1,6 +1,7 @@
 """Volumes on the host's disk."""
 
 import os
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -118,6 +119,21 @@ def test_mounts_lead_to_volumes_and_their_sub_paths(tmp_path):
         volumes.DirectoryMount("/host", "/tmp", False),
     ]
     assert (place / "web/x").is_dir()
+
+
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("/var/lib/kubelet/plugins/gpu.example.com/", "/n1/plugins/gpu.example.com"),
+        ("/var/lib/kubelet/plugins_registry", "/n1/plugins_registry"),
+        ("/var/lib/kubelet/device-plugins", "/n1/device-plugins"),
+        ("/var/lib/kubelet/pods", "/var/lib/kubelet/pods"),
+        ("/var/lib/kubelet/plugins-old", "/var/lib/kubelet/plugins-old"),
+    ],
+)
+def test_drivers_of_devices_get_the_directories_of_their_own_node(path, expected):
+    [volume] = make_pod(volumes=[{"name": "v", "hostPath": {"path": path}}]).spec.volumes
+    assert volumes.host_path(Path("/n1/pods/uid"), volume) == Path(expected)
 
 
 def test_an_empty_volume_is_open_to_whomever_a_container_runs_as(tmp_path):

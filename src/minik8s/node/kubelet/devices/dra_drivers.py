@@ -5,6 +5,7 @@ They register like CSI drivers, by a socket in `plugins_registry`: `volumes/csi/
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from google.protobuf.message import Message
@@ -13,6 +14,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.protobuf import ProtobufMethods
 from minik8s.kit.rpc.status import RpcError
+from minik8s.node.kubelet.volumes.plugin_paths import on_node
 from minik8s.wire.devices import dra_pb2 as dra
 
 log = get_logger(__name__)
@@ -50,6 +52,7 @@ class DraDrivers:
     """The registered drivers by name, with the sockets of their instances: an update runs two for a while."""
 
     _instances: dict[str, dict[str, _Instance]] = field(default_factory=dict)
+    root: Path | None = None  # of the kubelet; None: sockets are where drivers say
 
     @property
     def names(self) -> Collection[str]:
@@ -66,7 +69,9 @@ class DraDrivers:
         instances = self._instances.setdefault(name, {})
         if previous := instances.pop(endpoint, None):
             await previous.channel.close()
-        instances[endpoint] = _Instance(Channel(f"unix:{endpoint}"), service)
+        instances[endpoint] = _Instance(
+            Channel(f"unix:{on_node(endpoint, self.root) if self.root else endpoint}"), service
+        )
         return ""
 
     async def leave(self, name: str, endpoint: str) -> None:

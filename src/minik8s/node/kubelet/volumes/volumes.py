@@ -33,6 +33,7 @@ from minik8s.node.kubelet.spec.references import ObjectReference, Objects, confi
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, tmpfs
 from minik8s.node.kubelet.volumes.files import File, Files, give, write_files
+from minik8s.node.kubelet.volumes.plugin_paths import on_node
 
 Tokens = Mapping[tuple[str, str], str]
 """ServiceAccount tokens by volume and path."""
@@ -130,7 +131,7 @@ def set_up(
             if volume.emptyDir:
                 _make_empty(host_path(home, volume), group, is_new=is_new)
             elif volume.hostPath:
-                _check_host_path(volume)
+                _check_host_path(host_path(home, volume), volume.hostPath.type or "")
             elif volume.nfs:
                 nfs.mount(host_path(home, volume), volume.nfs, network=network)
             elif volume.name in persistent:
@@ -147,7 +148,7 @@ def set_up(
 def host_path(home: Path, volume: Volume) -> Path:
     """Returns the path of a volume on the host. Raises VolumeError for kinds that are not supported."""
     if volume.hostPath:
-        return Path(volume.hostPath.path)
+        return on_node(volume.hostPath.path, home.parent.parent)
     if volume.csi or volume.iscsi:
         return csi_paths.mount_path(home, volume.name)
     for kind, directory in _DIRECTORIES.items():
@@ -397,9 +398,7 @@ def _safe(path: str) -> str:
     return str(PurePosixPath(path))
 
 
-def _check_host_path(volume: Volume) -> None:
-    assert volume.hostPath is not None
-    path, type_ = Path(volume.hostPath.path), volume.hostPath.type or ""
+def _check_host_path(path: Path, type_: str) -> None:
     if type_ == "DirectoryOrCreate":
         path.mkdir(parents=True, exist_ok=True)
     elif type_ == "FileOrCreate":
