@@ -62,6 +62,7 @@ def test_the_encryption_of_the_page_seals_secrets(tmp_path):
     ("flag", "content", "why"),
     [
         ("--audit-policy-file", POLICY, "must be used together"),
+        ("--audit-webhook-config-file", POLICY, "must be used together"),
         ("--encryption-provider-config", "{", "unexpected end of JSON input"),
         (
             "--encryption-provider-config",

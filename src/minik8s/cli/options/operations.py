@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from minik8s.api import config_files
+from minik8s.cli.options.authorization import read_webhook
 from minik8s.cli.options.values import DURATION, FILE, POSITIVE_DURATION, option_group
 from minik8s.control.apiserver.max_in_flight import MaxInFlightConfig
 from minik8s.control.apiserver.request_lifecycle import CallsConfig
@@ -88,13 +89,21 @@ operations_flags = option_group(
         "--audit-policy-file",
         type=FILE,
         help="File with an audit Policy, which defines what is logged for which requests. It is only read at the "
-        "start. Must be used together with --audit-log-path.  [default: nothing is audited]",
+        "start. Must be used together with --audit-log-path, --audit-webhook-config-file or both.  [default: nothing "
+        "is audited]",
     ),
     click.option(
         "--audit-log-path",
         metavar="FILE",
         help="File to which the audit log is appended; it is created if it does not exist. `-` is standard output. "
-        "Must be used together with --audit-policy-file.  [default: nothing is audited]",
+        "Must be used together with --audit-policy-file.  [default: no audit log is written]",
+    ),
+    click.option(
+        "--audit-webhook-config-file",
+        type=FILE,
+        help="Kubeconfig file whose current context names the server to which audit events are posted, in batches. "
+        "Requests do not wait for it: events are dropped if it keeps failing or is too slow. Must be used together "
+        "with --audit-policy-file.  [default: no events are posted]",
     ),
     click.option(
         "--audit-log-maxsize",
@@ -149,10 +158,12 @@ def operations(flags: dict[str, Any]) -> dict[str, Any]:
 
 def _audit(flags: dict[str, Any]) -> Any:
     policy_file, path = flags["audit_policy_file"], flags["audit_log_path"]
-    if policy_file is None and path is None:
+    webhook_file = flags["audit_webhook_config_file"]
+    if policy_file is None and path is None and webhook_file is None:
         return None
-    if policy_file is None or path is None:
-        raise click.UsageError("--audit-policy-file and --audit-log-path must be used together")
+    if policy_file is None or (path is None and webhook_file is None):
+        backends = "--audit-log-path or --audit-webhook-config-file"
+        raise click.UsageError(f"--audit-policy-file and {backends} must be used together")
     # Rarely used modules are imported late, so that they do not slow down every start.
     from minik8s.control.apiserver.audit import policy
     from minik8s.control.apiserver.audit.file import FileConfig
@@ -166,7 +177,11 @@ def _audit(flags: dict[str, Any]) -> Any:
     if ignored := policy.unknown(document):
         click.echo(f"--audit-policy-file: unknown fields are ignored: {', '.join(ignored)}", err=True)
     limits = (flags["audit_log_maxsize"], flags["audit_log_maxbackup"], flags["audit_log_maxage"])
-    return AuditConfig(parsed, FileConfig(path, *limits))
+    try:
+        webhook = read_webhook(webhook_file, allowed_ttl_s=0.0, denied_ttl_s=0.0) if webhook_file else None
+    except (ValueError, OSError) as error:
+        raise click.UsageError(f"--audit-webhook-config-file: {error}") from None
+    return AuditConfig(parsed, None if path is None else FileConfig(path, *limits), webhook=webhook)
 
 
 def _keyrings(path: Path | None) -> dict[str, Any]:

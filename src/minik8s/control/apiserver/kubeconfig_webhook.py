@@ -1,4 +1,4 @@
-"""The client for authentication, authorization and image policy webhooks, which a kubeconfig file describes.
+"""The client for authentication, authorization, audit and image policy webhooks, which a kubeconfig file describes.
 
 As in kube-apiserver, a request that fails is retried after 0.5, 0.75, … seconds, with five attempts in all. Redirects
 are not followed, cookies are not kept, and a response may have 1 MB.
@@ -8,6 +8,7 @@ import asyncio
 import random
 import ssl
 from asyncio import sleep
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import SplitResult
 
@@ -44,7 +45,7 @@ class WebhookUnavailable(Exception):
 
 
 class KubeconfigWebhook:
-    """Sends requests to one authentication, authorization or image policy webhook, and retries failed ones."""
+    """Sends requests to one authentication, authorization, audit or image policy webhook, and retries failed ones."""
 
     def __init__(self, config: WebhookConfig, *, rng: random.Random) -> None:
         self._config = config
@@ -53,10 +54,17 @@ class KubeconfigWebhook:
 
     async def ask(self, question: bytes) -> Any:
         """Posts a review and returns the decoded response. Raises WebhookUnavailable."""
+        return await self._post_with_retries(question, msgspec.json.decode)
+
+    async def notify(self, document: bytes) -> None:
+        """Posts a document, and ignores the body of the response. Raises WebhookUnavailable."""
+        await self._post_with_retries(document, bytes)
+
+    async def _post_with_retries(self, question: bytes, decode: Callable[[bytes], Any]) -> Any:
         wait_s = self._config.first_wait_s
         for attempt in range(1, _ATTEMPTS + 1):
             try:
-                return await self._post(question)
+                return await self._post(question, decode)
             except WebhookUnavailable:
                 if attempt == _ATTEMPTS:
                     raise
@@ -70,7 +78,7 @@ class KubeconfigWebhook:
             await self._session.close()
             self._session = None
 
-    async def _post(self, question: bytes) -> Any:
+    async def _post(self, question: bytes, decode: Callable[[bytes], Any]) -> Any:
         if self._session is None:
             self._session = open_session()
         headers = {"Content-Type": "application/json", "Accept": "application/json"}
@@ -94,7 +102,7 @@ class KubeconfigWebhook:
                 body = await read_whole(response, _ANSWER_BYTES_MAX)
                 if not 200 <= response.status < 300:
                     raise WebhookUnavailable(f'Post "{url}": the webhook returned status {response.status}')
-                return msgspec.json.decode(body)
+                return decode(body)
         except TimeoutError:
             raise WebhookUnavailable(f'Post "{url}": context deadline exceeded') from None
         except (aiohttp.ClientError, OSError, ValueError) as error:

@@ -104,7 +104,7 @@ class ApiServer:
         self._store = store
         self._clock = clock
         self._rng = rng
-        self._audit = AuditLog(config.audit, self.registry, clock=clock) if config.audit else None
+        self._audit = AuditLog(config.audit, self.registry, clock=clock, rng=rng) if config.audit else None
         fairness = self._fairness() if config.calls.has_fairness and config.calls.in_flight.total else None
         self._calls = RequestLifecycle(config.calls, self._metrics, clock=clock, audit=self._audit, fairness=fairness)
         self._kubelets = Kubelets(config.kubelet_identity)

@@ -2,11 +2,12 @@
 
 Called by `request_lifecycle` around every request. The queue holds `notes_max` events or `bytes_max` bytes. When it is
 full, new requests wait (`room`), as in kube-apiserver's blocking mode. If the file cannot be written (disk full),
-events are dropped, counted and logged, and requests proceed.
+events are dropped, counted and logged, and requests proceed. `webhook` gets the same events in its own buffer.
 """
 
 import asyncio
 import contextlib
+import random
 from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
@@ -17,7 +18,10 @@ from prometheus_client import CollectorRegistry, Counter
 from minik8s.control.apiserver.audit.event import AuditedRequest, Origin, encode
 from minik8s.control.apiserver.audit.file import AuditFile, FileConfig
 from minik8s.control.apiserver.audit.policy import LEVEL_NAMES, AuditDecision, AuditLevel, AuditPolicy
+from minik8s.control.apiserver.audit.webhook import AuditWebhook
+from minik8s.control.apiserver.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig
 from minik8s.control.apiserver.request.authorization import Attributes
+from minik8s.kit.data import ids
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -29,12 +33,13 @@ _BATCH_NOTES = 200
 
 
 class AuditConfig(DataclassCompatible, msgspec.Struct, frozen=True):
-    """The configuration of the audit log: policy, file and queue limits."""
+    """The configuration of the audit log: policy, file, webhook and queue limits."""
 
     policy: AuditPolicy
-    file: FileConfig
+    file: FileConfig | None
     notes_max: int = 10_000
     bytes_max: int = 64 * 1024 * 1024
+    webhook: WebhookConfig | None = None
 
 
 @dataclass(slots=True)
@@ -64,12 +69,18 @@ class RequestAudit:
 
 
 class AuditLog:
-    """Creates the audit events of an API server, queues them, and writes them to the audit log file."""
+    """Creates the audit events of an API server, queues them, and writes them to the file and the webhook."""
 
-    def __init__(self, config: AuditConfig, registry: CollectorRegistry, *, clock: Clock) -> None:
+    def __init__(
+        self, config: AuditConfig, registry: CollectorRegistry, *, clock: Clock, rng: random.Random | None = None
+    ) -> None:
         self._config = config
         self._clock = clock
-        self._file = AuditFile(config.file)
+        self._file = AuditFile(config.file) if config.file else None
+        self._webhook = None
+        if config.webhook:
+            client = KubeconfigWebhook(config.webhook, rng=rng or ids.system_random())
+            self._webhook = AuditWebhook(client, lambda count: self._failed.labels("webhook").inc(count))
         self._queue: deque[AuditedRequest] = deque()
         self._bytes = 0
         self._filled = asyncio.Event()
@@ -126,18 +137,26 @@ class AuditLog:
 
         Raises StartError if the file cannot be opened.
         """
-        try:
-            await asyncio.to_thread(self._file.open)
-        except OSError as error:
-            raise StartError(f"cannot write the audit log {self._config.file.path}: {error.strerror}") from error
-        writer = asyncio.ensure_future(self._write())
-        try:
-            yield
-        finally:
-            self._ends = True
-            self._filled.set()
-            await writer
-            self._file.close()
+        async with contextlib.AsyncExitStack() as stack:
+            if self._file:
+                try:
+                    await asyncio.to_thread(self._file.open)
+                except OSError as error:
+                    raise StartError(f"cannot write the audit log {self._path}: {error.strerror}") from error
+                stack.callback(self._file.close)
+            if self._webhook:
+                await stack.enter_async_context(self._webhook.sending())
+            writer = asyncio.ensure_future(self._write())
+            try:
+                yield
+            finally:
+                self._ends = True
+                self._filled.set()
+                await writer
+
+    @property
+    def _path(self) -> str:
+        return self._config.file.path if self._config.file else ""
 
     async def _write(self) -> None:
         while not self._ends or self._queue:
@@ -151,17 +170,26 @@ class AuditLog:
         if not batch:
             return
         now_s = self._clock.now_s()
+        lines: list[bytes] = []
+
+        def write() -> None:
+            lines.extend(map(encode, batch))
+            if self._file:
+                self._file.write(b"".join(lines), now_s)
+
         try:
-            await asyncio.to_thread(lambda: self._file.write(b"".join(map(encode, batch)), now_s))
+            await asyncio.to_thread(write)
             self._written.inc(len(batch))
         except (OSError, ValueError, TypeError) as error:  # The writer must continue, because requests wait for it.
             self._failed.labels("log").inc(len(batch))
             log.error(
                 "cannot write audit events; dropping them",
                 count=len(batch),
-                path=self._config.file.path,
+                path=self._path,
                 error=str(error),
             )
         finally:
             self._bytes -= sum(note.size_bytes for note in batch)
             self._has_room.set()
+        if self._webhook:
+            self._webhook.add(lines)
