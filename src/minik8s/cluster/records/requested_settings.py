@@ -303,8 +303,9 @@ def check_ip_families(cluster: Cluster) -> None:
         return
     if cluster.engine == "process":
         raise ClusterError(
-            "--ip-families ipv4,ipv6 needs --engine oci or fake: with the engine process, pods have addresses on "
-            "loopback, which has only one of IPv6"
+            "--ip-families ipv4,ipv6 needs --engine oci or fake: with the engine process, pods and Services have "
+            "addresses on this machine's loopback, which has all of 127.0.0.0/8, but of IPv6 only ::1. The engine oci "
+            "gives nodes networks of their own"
         )
     if cluster.advertise_address:
         raise ClusterError("--ip-families ipv4,ipv6 cannot be used with --advertise-address: machines join with IPv4")
