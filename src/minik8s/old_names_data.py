@@ -1196,6 +1196,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.controllers.network.endpoint_hints": {
         "Members": "control.controllers.network.endpoint_hints.SliceEndpoints"
     },
+    "control.controllers.network.endpointslice": {"selects": "control.controllers.network.service_selectors.selects"},
     "control.controllers.nodes.node_health": {"Pulse": "control.controllers.nodes.node_health.NodeHeartbeat"},
     "control.controllers.nodes.pod_gc": {"superfluous": "control.controllers.nodes.pod_gc.finished_pods_to_delete"},
     "control.controllers.shared.adoption": {"take": "control.controllers.shared.adoption.adopt_and_release"},

@@ -27,8 +27,10 @@ _type_of: Callable[[Any], inspect.Type] = cache(inspect.type_info)
 def reader(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
     """Returns a function that decodes JSON into the model.
 
-    It raises msgspec.ValidationError for values of a wrong type.
+    It raises msgspec.ValidationError for values of a wrong type. A model may have its own: `from_json`.
     """
+    if own := getattr(model, "from_json", None):
+        return own  # type: ignore[no-any-return]
     decode = msgspec.json.Decoder(model).decode
 
     def read(text: bytes | msgspec.Raw) -> T:

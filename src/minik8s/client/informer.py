@@ -138,6 +138,10 @@ class Store(Generic[T]):
         """Return the objects with `value` in an index, in the order in which they were first seen."""
         return list(self._buckets[name].get(value, {}).values())
 
+    def indexed(self, name: str, value: str) -> Mapping[str, T]:
+        """Return the objects with `value` in an index by key, without a copy. Do not keep the result over an await."""
+        return self._buckets[name].get(value) or {}
+
     def _take(self, change: Change[T]) -> None:
         gone = change.type == "DELETED"
         if gone:
@@ -148,11 +152,13 @@ class Store(Generic[T]):
             self._index(name, change.key, change.old, None if gone else change.new)
 
     def _index(self, name: str, key: str, old: T | None, new: T | None) -> None:
-        values, buckets = self._indexes[name], self._buckets[name]
-        key = self._prefixes[name] + key
-        before = set(values(old)) if old is not None else set()
-        after = set(values(new)) if new is not None else set()
-        for value in before - after:
+        values = self._indexes[name]
+        before = values(old) if old is not None else ()
+        after = values(new) if new is not None else ()
+        if not (before or after):
+            return  # Most indexes are about few objects.
+        buckets, key, after = self._buckets[name], self._prefixes[name] + key, set(after)
+        for value in set(before) - after:
             buckets[value].pop(key, None)
             if not buckets[value]:
                 del buckets[value]

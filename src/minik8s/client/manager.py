@@ -164,8 +164,9 @@ def _enqueue(watch: Watch, queue: WorkQueue, adds: Any) -> Any:
         keys = list(watch.keys(new))
         if old is not None and old is not new:
             keys += watch.keys(old)
-        for key in keys:
-            adds.inc()
-            queue.add(key)
+        if keys:
+            adds.inc(len(keys))
+            for key in keys:
+                queue.add(key)
 
     return handler

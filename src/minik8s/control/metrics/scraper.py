@@ -48,6 +48,7 @@ class Scraper:
         self._read_at_s = -math.inf
         self._wanted = asyncio.Event()
         self._fresh = asyncio.Event()  # set while usage is up to date
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self._client = client
         self._usages = usages
         self._tls = tls
@@ -101,7 +102,8 @@ class Scraper:
         if url is None:
             return False  # Its kubelet has not reported an address yet.
         try:
-            scrape = await self._read(session, url)
+            async with self._slots:  # The time-out of a request begins when it is its turn.
+                scrape = await self._read(session, url)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
             log.warning("cannot scrape a kubelet", node=name, error=str(error) or type(error).__name__)
             scrape = Scrape(None)

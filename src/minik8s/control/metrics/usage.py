@@ -34,6 +34,7 @@ class ResourceUsages:
 
     def __init__(self) -> None:
         self._nodes: dict[str, _Node] = {}
+        self._pods: Mapping[tuple[str, str], Mapping[str, MeasuredUsage]] | None = None  # None: has to be computed
 
     def put(self, node_name: str, scrape: Scrape) -> None:
         """Stores a scrape of a node. Ignores it if the samples have not changed."""
@@ -41,10 +42,12 @@ class ResourceUsages:
         is_older = usages.latest.node and scrape.node and scrape.node.at_s <= usages.latest.node.at_s
         if not is_older:
             usages.before, usages.latest = usages.latest, scrape
+            self._pods = None
 
     def keep(self, node_names: Collection[str]) -> None:
         """Removes all nodes that are not in `node_names`."""
         self._nodes = {name: node for name, node in self._nodes.items() if name in node_names}
+        self._pods = None
 
     def of_node(self, name: str) -> MeasuredUsage | None:
         """Returns the usage of a node; None until it is known."""
@@ -53,6 +56,11 @@ class ResourceUsages:
 
     def of_pods(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
         """Returns the usage of all pods: (namespace, name) → container → usage."""
+        if self._pods is None:  # Each autoscaler asks, so the result is kept until the next scrape.
+            self._pods = self._compute_pods()
+        return self._pods
+
+    def _compute_pods(self) -> Mapping[tuple[str, str], Mapping[str, MeasuredUsage]]:
         usages: dict[tuple[str, str], dict[str, MeasuredUsage]] = {}
         incomplete = set()
         for node in self._nodes.values():

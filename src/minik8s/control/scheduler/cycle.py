@@ -11,6 +11,8 @@ at a random node.
 import random
 from collections import Counter
 from collections.abc import Callable, Container, Mapping, Sequence
+from itertools import chain, islice
+from operator import itemgetter
 
 import msgspec
 
@@ -58,6 +60,8 @@ class SchedulingError(Exception):
 # As upstream's percentageOfNodesToScore: up to this number of nodes, all are compared.
 _ENOUGH_MIN = 100
 _ENOUGH_PERCENTAGE_MIN = 5
+
+_REASONS, _TOTAL, _MEASURES = itemgetter(1), itemgetter(2), itemgetter(3)  # of a Verdict
 
 
 class ScheduleResult(msgspec.Struct, frozen=True):
@@ -115,16 +119,21 @@ def find(
     changes, because many pods are alike. `prepared` has the filters that were created for this cycle.
     """
     enough = feasible_nodes_to_find(len(nodes), percentage)
-    if enough < len(nodes):
-        start = rng.randrange(len(nodes))
-        nodes = [*nodes[start:], *nodes[:start]]
+    start = rng.randrange(len(nodes)) if enough < len(nodes) else 0
     shape = info.shape()
+    if enough and not prepared:  # Usually, the first nodes all pass.
+        first = [*nodes[start : start + enough], *nodes[: max(0, start + enough - len(nodes))]]
+        verdicts = [
+            node.verdicts.get(shape) or node.keep(shape, _judge(info, node, filters, scores, tastes)) for node in first
+        ]
+        if not any(map(_REASONS, verdicts)):
+            return FeasibleNodes(first, list(map(_TOTAL, verdicts)), list(map(_MEASURES, verdicts)), {}, set())
     feasible: list[NodeInfo] = []
     totals: list[int] = []
     measures: list[Sequence[int]] = []
     reasons: dict[str, Sequence[str]] = {}
     plugins: set[str] = set()
-    for node in nodes:
+    for node in chain(islice(nodes, start, None), islice(nodes, start)):
         verdict = node.verdicts.get(shape)
         if verdict is None:
             verdict = node.keep(shape, _judge(info, node, filters, scores, tastes))

@@ -37,6 +37,11 @@ class Nominations:
             self._snapshot.delete_pod(uid)
         return node
 
+    def clear(self) -> None:
+        """Ends all nominations."""
+        for uid in list(self._pods):
+            self.delete(uid)
+
     def below(self, priority: int, node: str) -> list[PodInfo]:
         """Returns the pods with a lower priority that are nominated for a node."""
         return [info for info, place in self._pods.values() if place == node and info.priority < priority]

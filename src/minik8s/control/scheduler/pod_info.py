@@ -25,6 +25,9 @@ EXPECTED = "expected"  # nominated: waits until preempted pods have left the nod
 # The controllers whose pods are spread by default, as upstream.
 _SPREAD_OWNERS = ("ReplicaSet", "ReplicationController", "StatefulSet")
 
+_encode = msgspec.json.Encoder().encode
+_EMPTY: frozenset[Any] = frozenset()  # Each empty set would take 200 bytes.
+
 Amounts = dict[str, int]
 """Resource → amount: cpu in thousandths, everything else in units."""
 
@@ -60,8 +63,9 @@ class PodInfo(msgspec.Struct, frozen=True):
         spec = self.pod.spec
         assert spec is not None
         constraints = (spec.nodeName, spec.nodeSelector, spec.affinity and spec.affinity.nodeAffinity, spec.tolerations)
-        amounts = (*self.requests.items(), *self.compared.items(), *self.class_devices.items())
-        return spec.schedulerName, msgspec.json.encode(constraints), amounts, self.host_ports
+        # Bytes keep their hash, and this value is looked up for each node.
+        shape = _encode((spec.schedulerName, constraints, self.requests, self.compared, sorted(self.host_ports)))
+        return (shape, *self.class_devices.items()) if self.class_devices else shape
 
 
 def pod_info(pod: Pod) -> PodInfo:
@@ -77,8 +81,8 @@ def pod_info(pod: Pod) -> PodInfo:
         requests,
         scored,
         _compared(pod) if pod.spec and pod.spec.resources else scored,
-        frozenset(_host_ports(pod)),
-        frozenset(_claims(pod)),
+        frozenset(_host_ports(pod)) or _EMPTY,
+        frozenset(_claims(pod)) or _EMPTY,
         meta.namespace or "",
         meta.labels or {},
         affinity_of(pod),

@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import heapq
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any
 
 from minik8s.kit.time.clock import Clock
@@ -55,6 +56,7 @@ class SchedulingQueue:
         self._backing_off: _Line = []  # by the second in which the back-off ends, then by order
         self._recovering: _Line = []  # by the end of the back-off
         self._waiting: dict[str, _Entry] = {}  # the longest waiting pod is first
+        self._waiting_for: dict[frozenset[str], dict[str, int]] = {}  # plugins → key → when it began to wait, as ticket
         self._tickets = 0
         self.wakes = 0
         """The number of changes so far. Callers pass to `failed` the value from the start of the attempt."""
@@ -136,9 +138,14 @@ class SchedulingQueue:
         """Records a change that concerns `plugins`, and queues their pods. None: a new node, which concerns all."""
         self.wakes += 1
         self._changes |= dict.fromkeys((_ALL,) if plugins is None else plugins, self.wakes)
-        for entry in list(self._waiting.values()):
-            if plugins is None or (entry.plugins and (entry.plugins & plugins or ANYTHING in entry.plugins)):
-                self._back_off(entry)
+        concerned = [
+            (ticket, key)
+            for against, tickets in self._waiting_for.items()
+            if plugins is None or against & plugins or ANYTHING in against
+            for key, ticket in tickets.items()
+        ]
+        for _, key in sorted(concerned):
+            self._back_off(self._waiting[key])
 
     def clear(self) -> None:
         """Removes all pods."""
@@ -176,7 +183,7 @@ class SchedulingQueue:
 
     def _idle_s(self) -> float | None:
         """Returns the seconds until the next pod can be taken without an event; None: never."""
-        ends_s = [entry.tried_s + _WAIT_MAX_S for entry in self._waiting.values()][:1]
+        ends_s = [entry.tried_s + _WAIT_MAX_S for entry in islice(self._waiting.values(), 1)]
         if entry := _first(self._recovering):
             ends_s.append(entry.rested_s)
         return min(ends_s) - self._clock.monotonic_s() if ends_s else None
@@ -194,6 +201,8 @@ class SchedulingQueue:
     def _wait(self, entry: _Entry) -> None:
         self._leave(entry)
         self._waiting[entry.key] = entry
+        self._tickets += 1
+        self._waiting_for.setdefault(entry.plugins, {})[entry.key] = self._tickets
         self._arrived.set()  # `pop` may be waiting for a shorter time.
 
     def _stand(self, line: _Line, rank: Any, entry: _Entry) -> None:
@@ -204,7 +213,10 @@ class SchedulingQueue:
         self._arrived.set()
 
     def _leave(self, entry: _Entry) -> None:
-        self._waiting.pop(entry.key, None)
+        if self._waiting.pop(entry.key, None):
+            del self._waiting_for[entry.plugins][entry.key]
+            if not self._waiting_for[entry.plugins]:
+                del self._waiting_for[entry.plugins]
         entry.ticket = 0
 
 

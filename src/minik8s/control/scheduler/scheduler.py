@@ -12,7 +12,7 @@ outcome is known.
 
 import asyncio
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 import msgspec
@@ -23,6 +23,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS
 from minik8s.client.client import Client
+from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
@@ -42,7 +43,7 @@ from minik8s.control.scheduler.pod_writes import PodWrites
 from minik8s.control.scheduler.profile import profiles_of
 from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.scheduler.scheduling_attempts import SchedulingAttempts
-from minik8s.control.scheduler.snapshot import Snapshot, is_finished, snapshot_of
+from minik8s.control.scheduler.snapshot import Snapshot, is_finished
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -103,7 +104,9 @@ class Scheduler:
         self._snapshot = Snapshot()
         self._nominations = Nominations(self._snapshot)
         self._evicted: set[str] = set()  # UIDs of preempted pods, until they are gone
-        self._pods = Informer(client, PODS, clock=clock, rng=rng)
+        # Extenders and users' plugins receive pods, and may need all of their fields.
+        has_guests = bool(self._extenders) or any(profile.guests for profile in self._profiles.values())
+        self._pods: Informer[Any] = Informer(client, PODS if has_guests else COMPACT_PODS, clock=clock, rng=rng)
         self._nodes = Informer(client, NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
             client, clock=clock, rng=rng, on_change=lambda: self._queue.wake(queueing_hints.VOLUMES)
@@ -159,12 +162,11 @@ class Scheduler:
     async def _lead(self) -> None:
         """Schedules pods as the leader.
 
-        Starts with new caches: pods that were assumed in an earlier term are unknown.
+        Forgets the decisions of an earlier term: the caches show those that were written.
         """
         await self._catch_up()
-        informers: Sequence[Informer[Any]] = (self._nodes, self._pods, self._namespaces, self._services)
-        self._snapshot = snapshot_of(*(informer.items.values() for informer in informers))
-        self._nominations = Nominations(self._snapshot)
+        self._nominations.clear()
+        self._snapshot.unassume_all()
         self._evicted.clear()
         self._queue.clear()
         self._devices.restart()

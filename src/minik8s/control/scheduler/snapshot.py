@@ -7,7 +7,10 @@ same resources. This ends when the informer shows the pod as bound or deleted, o
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
+from minik8s.control.scheduler.domain_counts import DomainCountsCache
 from minik8s.control.scheduler.image_locality import NodeImages
 from minik8s.control.scheduler.pod_counts import Hosts, PodCounts
 from minik8s.control.scheduler.pod_info import CPU, MEMORY, Amounts, PodInfo, amounts, pod_info
@@ -64,6 +67,7 @@ class Snapshot:
 
     def __init__(self) -> None:
         self.census = PodCounts()
+        self.domains: DomainCountsCache[NodeInfo] = DomainCountsCache()
         self.images = NodeImages()
         self.namespaces: dict[str, Mapping[str, str]] = {}  # their labels
         self.services: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace → name → selector, if there is one
@@ -97,6 +101,8 @@ class Snapshot:
         info = self._node(node.metadata.name)
         if info.node is None:
             self._existing = None
+        if info.node is None or info.node.spec != node.spec or info.labels != (node.metadata.labels or {}):
+            self.domains.clear()
         info.node, info.labels = node, node.metadata.labels or {}
         info.allocatable = amounts((node.status and (node.status.allocatable or node.status.capacity)) or {})
         info.verdicts.clear()
@@ -106,6 +112,7 @@ class Snapshot:
         """Removes a node. Its pods may stay for a while."""
         info = self._node(name)
         info.node, info.labels, self._existing = None, {}, None
+        self.domains.clear()
         self.images.delete(name)
         self._forget_if_empty(info)
 
@@ -146,7 +153,11 @@ class Snapshot:
             self.delete_pod(uid)
         elif pod.spec.nodeName:
             self._assumed.discard(uid)
-            self.place(pod_info(pod), pod.spec.nodeName)
+            info, before = pod_info(pod), self.pod(uid)
+            if before is not None and self._places[uid] == pod.spec.nodeName and replace(before, pod=pod) == info:
+                self._nodes[pod.spec.nodeName].pods[uid] = info  # Most changes of a pod leave all sums as they are.
+            else:
+                self.place(info, pod.spec.nodeName)
 
     def delete_pod(self, uid: str) -> None:
         """Removes a pod."""
@@ -164,6 +175,11 @@ class Snapshot:
         if uid in self._assumed:
             self.delete_pod(uid)
 
+    def unassume_all(self) -> None:
+        """Removes all assumed pods."""
+        for uid in list(self._assumed):
+            self.delete_pod(uid)
+
     def is_assumed(self, uid: str) -> bool:
         """Whether a pod is being bound."""
         return uid in self._assumed
@@ -177,17 +193,21 @@ class Snapshot:
         if info.uid in self._places:
             self.displace(info.uid)
         self._places[info.uid] = node_name
-        self._node(node_name).add(info)
+        node = self._node(node_name)
+        node.add(info)
+        self.domains.count(info, node, 1)
         self.census.add(info, node_name)
 
     def displace(self, uid: str) -> NodeInfo:
         """Removes a pod from its node, and returns the node."""
         node = self._nodes[self._places.pop(uid)]
-        self.census.remove(node.remove(uid), node.name)
+        info = node.remove(uid)
+        self.domains.count(info, node, -1)
+        self.census.remove(info, node.name)
         return node
 
     def _node(self, name: str) -> NodeInfo:
-        return self._nodes.setdefault(name, NodeInfo(name))
+        return self._nodes.get(name) or self._nodes.setdefault(name, NodeInfo(name))
 
     def _forget_if_empty(self, info: NodeInfo) -> None:
         if info.node is None and not info.pods:

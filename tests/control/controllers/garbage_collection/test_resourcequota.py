@@ -96,7 +96,7 @@ def _pod(**changes):
     ids=["bound", "running", "finished", "resized"],
 )
 def test_a_namespace_is_counted_again_only_when_a_pod_can_use_less(change, is_counted_again):
-    context = SimpleNamespace(informer=lambda kind: Informer(None, kind, clock=None, rng=None))
+    context = SimpleNamespace(informer=lambda kind: Informer(None, kind, clock=None, rng=None), clock=None)
     (watch,) = [each for each in ResourceQuotaController(context).watches() if each.kind is PODS]
     assert watch.is_relevant("MODIFIED", _pod(), _pod(**change)) is is_counted_again
     assert not watch.is_relevant("ADDED", None, _pod())
@@ -116,7 +116,7 @@ def test_a_namespace_is_counted_again_when_a_claim_leaves_a_class_or_size(status
     def claim(status):
         return msgspec.convert({"metadata": {"name": "c", "namespace": "n"}, "status": status}, PersistentVolumeClaim)
 
-    context = SimpleNamespace(informer=lambda kind: Informer(None, kind, clock=None, rng=None))
+    context = SimpleNamespace(informer=lambda kind: Informer(None, kind, clock=None, rng=None), clock=None)
     (watch,) = [each for each in ResourceQuotaController(context).watches() if each.kind is PERSISTENTVOLUMECLAIMS]
     before = {"currentVolumeAttributesClassName": "fast", "allocatedResources": {"storage": "2Gi"}}
     assert watch.is_relevant("MODIFIED", claim(before), claim(before | status)) is is_counted_again

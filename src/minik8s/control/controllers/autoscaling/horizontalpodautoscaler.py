@@ -37,6 +37,7 @@ from minik8s.control.controllers.autoscaling.scaling_limits import (
 )
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.replica_calculator import ReplicaCalculatorSettings
+from minik8s.control.controllers.shared.selection import LabelIndex
 from minik8s.kit.time.clock import timestamp
 
 Document = dict[str, Any]
@@ -85,8 +86,7 @@ class HorizontalPodAutoscalerController:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._autoscalers = context.informer(HORIZONTALPODAUTOSCALERS)
-        self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._pods = LabelIndex(context.informer(PODS))
         self._targets = ScaleTargets(context)
         self._sources = MetricSources(context.client)
         self._states: dict[str, _AutoscalerState] = {}
@@ -216,15 +216,12 @@ class HorizontalPodAutoscalerController:
             message = f"couldn't convert selector into a corresponding internal selector object: {error.message}"
             finding = AutoscalerCondition("ScalingActive", False, "InvalidSelector", message)
             raise EvaluationFailed("InvalidSelector", message, finding) from error
-        pods = [
-            pod for pod in self._pods.by_index("namespace", namespace) if selector.matches(pod.metadata.labels or {})
-        ]
+        pods = self._pods.matching(namespace, selector)
+        label_sets = {id(pod.metadata.labels): pod.metadata.labels or {} for pod in pods}.values()
         rivals = [
             key
             for key, other in self._states.items()
-            if key.partition("/")[0] == namespace
-            and other.selector
-            and any(other.selector.matches(pod.metadata.labels or {}) for pod in pods)
+            if key.partition("/")[0] == namespace and other.selector and any(map(other.selector.matches, label_sets))
         ]
         if len(rivals) > 1:
             message = (

@@ -28,9 +28,9 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import OwnerReference, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
-from minik8s.client.independent_writes import one_by_one
 from minik8s.client.informer import Informer, reach_all
 from minik8s.client.unstructured import PartialObject, metadata_kind
+from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, Definition, kind_of
 from minik8s.control.controllers.shared.kinds import KINDS
@@ -110,7 +110,7 @@ class GarbageCollector:
         definitions.add_handler(self._define)
 
     def watches(self) -> Iterable[Watch]:
-        return [Watch(kind, self._keys_for(plural)) for plural, kind in self._kinds.items()]
+        return [Watch(kind, self._keys_for(plural), _can_change_ownership) for plural, kind in self._kinds.items()]
 
     def _define(self, type_: str, old: Definition | None, new: Definition) -> None:
         """Starts, updates or stops the informer of a custom kind when its definition changes."""
@@ -128,7 +128,7 @@ class GarbageCollector:
             informer.store.remove_index("uid")
             informer.store.remove_index("owner")
         if kind is not None:
-            informer = self._context.follow(self.name, Watch(kind, self._keys_for(place)))
+            informer = self._context.follow(self.name, Watch(kind, self._keys_for(place), _can_change_ownership))
             self._kinds[place], self._informers[place] = kind, informer
             self._index(place)
             self._places[kind.group, kind.name] = place
@@ -158,9 +158,9 @@ class GarbageCollector:
 
     def _keys_for(self, plural: str) -> Any:
         def keys(obj: Any) -> Iterable[str]:
-            """The object itself if it has owners or a deletion finalizer, and the objects that its change affects."""
+            """The object itself if it may have lost an owner or is being deleted, and the objects that it affects."""
             meta = obj.metadata
-            if meta.ownerReferences or meta.finalizers:
+            if meta.finalizers if meta.deletionTimestamp is not None else not self._has_solid_owners(obj):
                 yield f"{plural}/{key_of(obj)}"
             current = self._informers[plural].get(key_of(obj))
             is_gone = current is None or current.metadata.uid != meta.uid
@@ -169,15 +169,27 @@ class GarbageCollector:
                 while len(self._gone) > _GONE_MAX:
                     self._gone.popitem(last=False)
             if is_gone or meta.deletionTimestamp is not None:
-                for kind_key, dependent in self._dependents(meta.uid):
-                    yield f"{kind_key}/{key_of(dependent)}"
+                yield from self._by_owner_uid.get(meta.uid, ())
             # Owners whose foreground deletion may wait for this object.
             for uid in _owner_uids(obj):
-                for owner_plural, owner in self._by_uid(uid):
+                for key, owner in self._by_own_uid.get(uid, {}).items():
                     if owner.metadata.deletionTimestamp is not None:
-                        yield f"{owner_plural}/{key_of(owner)}"
+                        yield key
 
         return keys
+
+    def _has_solid_owners(self, obj: Any) -> bool:
+        """Whether the caches have all owners of an object, and none is being deleted. If that changes, `keys` of the
+        owner returns the object."""
+        for reference in obj.metadata.ownerReferences or ():
+            place = self._places.get((_group(reference), reference.kind))
+            if place is None:
+                return False
+            namespace = obj.metadata.namespace if self._kinds[place].namespaced else ""
+            owner = self._informers[place].get(f"{namespace}/{reference.name}" if namespace else reference.name)
+            if owner is None or owner.metadata.uid != reference.uid or owner.metadata.deletionTimestamp is not None:
+                return False
+        return True
 
     async def _collect(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
         self._report_strays(obj)
@@ -257,12 +269,13 @@ class GarbageCollector:
     async def _orphan_dependents(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
         await self._catch_up(kind)
         uid = obj.metadata.uid
-        with one_by_one() as attempt:
-            for plural, dependent in self._dependents(uid):
-                meta = dependent.metadata
-                patch = _without_owners(dependent, [uid])
-                with attempt():
-                    await writes.patch(self._kinds[plural], meta.name, patch, namespace=meta.namespace or "")
+
+        async def orphan(entry: tuple[str, Any]) -> None:
+            plural, dependent = entry
+            meta, patch = dependent.metadata, _without_owners(dependent, [uid])
+            await writes.patch(self._kinds[plural], meta.name, patch, namespace=meta.namespace or "")
+
+        await write_each(self._dependents(uid), orphan)
         await self._drop_finalizer(kind, obj, ORPHAN, writes)
 
     async def _delete_in_foreground(self, kind: Kind[Any], obj: Any, writes: Writes) -> float | None:
@@ -270,10 +283,10 @@ class GarbageCollector:
 
         Each dependent is deleted under its own key (see `keys`).
         """
-        if is_blocked(obj.metadata.uid, (dependent for _, dependent in self._dependents(obj.metadata.uid))):
+        if is_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
             return None
         await self._catch_up(kind)
-        if is_blocked(obj.metadata.uid, (dependent for _, dependent in self._dependents(obj.metadata.uid))):
+        if is_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
             return None
         await self._drop_finalizer(kind, obj, FOREGROUND, writes)
         return None
@@ -300,6 +313,18 @@ class GarbageCollector:
     def _by_uid(self, uid: str) -> list[tuple[str, Any]]:
         """The objects with this UID, each with its plural."""
         return [(key.partition("/")[0], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
+
+
+def _can_change_ownership(type_: str, old: Any, new: Any) -> bool:
+    """Whether an event matters to the garbage collector. As upstream, most changes of an object do not."""
+    if type_ != "MODIFIED":
+        return True
+    before, after = old.metadata, new.metadata
+    return bool(
+        before.ownerReferences != after.ownerReferences
+        or before.finalizers != after.finalizers
+        or before.deletionTimestamp != after.deletionTimestamp
+    )
 
 
 def _owner_uids(obj: Any) -> list[str]:

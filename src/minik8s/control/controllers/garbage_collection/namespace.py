@@ -16,6 +16,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH, Request
+from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.unstructured import delete_collection, finalize, metadata_kind
 from minik8s.control.controllers.garbage_collection.namespace_content import NamespaceContent, grace_s
@@ -93,7 +94,7 @@ class NamespaceController:
 
         Returns what is left, and whether the namespace is empty.
         """
-        pods = (await self._client.list(PODS, namespace=namespace)).items
+        pods = (await self._client.list(COMPACT_PODS, namespace=namespace)).items
         if pods:
             left = NamespaceContent()
             await self._delete(PODS, namespace, left, may_take_time=age_s < grace_s(pods))

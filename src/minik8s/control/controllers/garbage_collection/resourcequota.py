@@ -6,7 +6,8 @@ The apiserver adds to a quota's usage in the transaction of the write it admits.
 includes every write up to the quota's own revision. So the controller waits for its caches to reach that revision, and
 its patch fails if the quota has changed since; then it counts again.
 
-Custom resources are not watched here: the controller lists those that a quota limits, and recounts them more often.
+Custom resources and Events are not watched here: the controller lists those that a quota limits, and recounts them more
+often. A cluster has several Events for each pod, and hardly any quota limits them.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -15,7 +16,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import device_quota, quota_usage, resource_lists
-from minik8s.api.core_v1 import PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
+from minik8s.api.core_v1 import EVENTS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
 from minik8s.api.device_quota import ClaimRelations
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of, split_key
@@ -26,6 +27,7 @@ from minik8s.client.informer import Informer, reach_all
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
 from minik8s.control.controllers.shared.kinds import KINDS
+from minik8s.control.controllers.shared.pacing import Pacing
 
 _encode = msgspec.json.Encoder().encode
 
@@ -129,8 +131,9 @@ class ResourceQuotaController:
         self._quotas = context.informer(RESOURCEQUOTAS)
         self._quotas.add_index("namespace", _namespaces)
         self._classes = context.informer(DEVICECLASSES)
+        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
         self._definitions = context.informer(DEFINITIONS)
-        self._kinds = [kind for kind in kinds if kind.namespaced]
+        self._kinds = [kind for kind in kinds if kind.namespaced and kind is not EVENTS]
         self._informers: dict[str, Informer[Any]] = {kind.plural: context.informer(kind) for kind in self._kinds}
         for informer in self._informers.values():
             informer.add_index("namespace", _namespaces)
@@ -147,7 +150,10 @@ class ResourceQuotaController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace, name = split_key(key)
         if self._quotas.get(key) is None:
+            self._pacing.forget(key)
             return None
+        if left_s := self._pacing.left_s(key):
+            return left_s
         live = await self._context.client.get(RESOURCEQUOTAS, name, namespace=namespace)
         document = msgspec.to_builtins(live)
         concerned = [kind for kind in self._kinds if _limits(live, kind)]
@@ -158,6 +164,8 @@ class ResourceQuotaController:
         ]
         hard = document["spec"].get("hard") or {}
         custom = await self._custom_objects(hard, namespace)
+        if _limits(live, EVENTS):
+            custom.append((EVENTS, (await self._context.client.list(EVENTS, namespace=namespace)).items))
         objects += custom
         names = device_quota.resource_names(map(msgspec.to_builtins, self._classes.items.values()))
         used = count(document, objects, now_s=self._context.clock.now_s(), resource_names=names)
@@ -171,6 +179,7 @@ class ResourceQuotaController:
                 "status": {field: dict.fromkeys(before[field]) | after[field] for field in after},
             }
             await writes.patch(RESOURCEQUOTAS, name, patch, namespace=namespace, subresource="status")
+        self._pacing.pause(key, sum(len(items) for _, items in objects))
         return _CUSTOM_RESYNC_S if custom else _RESYNC_S
 
     async def _custom_objects(self, hard: Amounts, namespace: str) -> list[tuple[Kind[Any], Sequence[Any]]]:

@@ -20,18 +20,17 @@ from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
     keys_of_services,
-    selects,
+    selected_pods,
 )
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.selection import LabelIndex
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 MANAGER = "endpoint-controller"
 OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 _ADDRESSES_MAX = 1000
-# Each write has all addresses, so Services with more pods than this are written less often during a rollout.
-_MANY = 100
-_PAUSE_S = 1.0
 
 Document = dict[str, Any]
 
@@ -101,12 +100,11 @@ class EndpointsController:
 
     def __init__(self, context: Context) -> None:
         self._services = context.informer(SERVICES)
-        self._pods = context.informer(PODS)
+        self._pods = LabelIndex(context.informer(PODS))
         self._endpoints = context.informer(ENDPOINTS)
-        self._clock = context.clock
-        self._looked_at_s: dict[str, float] = {}  # time of the last reconcile, for Services with many pods
+        # Each write has all addresses, so large Services are written at most once a second.
+        self._pacing = Pacing(context.clock, pause_per_object_s=500e-6, pause_min_s=1.0)
         index_selectors(self._services)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
 
     def watches(self) -> Iterable[Watch]:
         return (
@@ -118,20 +116,18 @@ class EndpointsController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         service, endpoints = self._services.get(key), self._endpoints.get(key)
         if service is None or service.metadata.deletionTimestamp is not None:
-            self._looked_at_s.pop(key, None)
+            self._pacing.forget(key)
             if endpoints is not None and (endpoints.metadata.labels or {}).get(MANAGED_BY) == MANAGER:
                 namespace, name = split_key(key)
                 await writes.delete(ENDPOINTS, name, namespace=namespace, uid=endpoints.metadata.uid)
             return None
         if not service.spec or not service.spec.selector or service.spec.type == "ExternalName":
             return None
-        pods = [pod for pod in self._pods.by_index("namespace", service.metadata.namespace) if selects(service, pod)]
-        if len(pods) > _MANY:
-            now_s = self._clock.monotonic_s()
-            if (left_s := self._looked_at_s.get(key, now_s - _PAUSE_S) + _PAUSE_S - now_s) > 0:
-                return left_s
-            self._looked_at_s[key] = now_s
+        if left_s := self._pacing.left_s(key):
+            return left_s
+        pods = selected_pods(self._pods, service)
         await _write(service, endpoints, subsets_of(service, pods), writes)
+        self._pacing.pause(key, len(pods))
         return None
 
 

@@ -24,11 +24,13 @@ from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
     keys_of_services,
-    selects,
+    selected_pods,
 )
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.selection import LabelIndex
 
 SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
@@ -113,9 +115,11 @@ def _plan_family(
     left = sorted(slices, key=lambda slice_: slice_.metadata.name)
     for ports, endpoints in groups.values():
         mine = [slice_ for slice_ in left if canonical(document_of(slice_.ports or [])) == canonical(ports)]
-        left = [slice_ for slice_ in left if slice_ not in mine]
+        names = {slice_.metadata.name for slice_ in mine}
+        left = [slice_ for slice_ in left if slice_.metadata.name not in names]
         places += _place(service, family, ports, endpoints, mine)
-        decided.delete += [slice_ for slice_ in mine if all(place.slice is not slice_ for place in places)]
+        kept = {place.slice.metadata.name for place in places if place.slice}
+        decided.delete += [slice_ for slice_ in mine if slice_.metadata.name not in kept]
     decided.delete += left
     if is_auto(service):
         decided.unshared[family] = by_zone(places, processors)
@@ -187,12 +191,12 @@ class EndpointSliceController:
         # Services whose endpoints have topology-aware hints, with the IP family of the endpoints.
         self._shared: set[tuple[str, str]] = set()
         self._services = context.informer(SERVICES)
-        self._pods = context.informer(PODS)
+        self._pods = LabelIndex(context.informer(PODS))
         self._slices = context.informer(ENDPOINTSLICES)
         self._nodes = context.informer(NODES)
         index_selectors(self._services)
         self._services.add_index("auto", lambda service: ["auto"] if is_auto(service) else [])
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._pacing = Pacing(context.clock, pause_per_object_s=250e-6)
         self._slices.add_index("service", _service_keys)
 
     def watches(self) -> Iterable[Watch]:
@@ -207,12 +211,14 @@ class EndpointSliceController:
         service = self._services.get(key)
         slices = self._slices.by_index("service", key)
         if service is None or not service.spec or service.metadata.deletionTimestamp is not None:
+            self._pacing.forget(key)
             self._shared = {shared for shared in self._shared if shared[0] != key}
             return None  # the garbage collector deletes its slices
         if not service.spec.selector or service.spec.type == "ExternalName":
             return None  # As upstream: users manage the addresses, and slices of an earlier selector stay.
-        namespace = service.metadata.namespace or ""
-        selected = [pod for pod in self._pods.by_index("namespace", namespace) if selects(service, pod)]
+        if left_s := self._pacing.left_s(key):
+            return left_s
+        selected = selected_pods(self._pods, service)
         pods = [pod for pod in selected if service.spec.publishNotReadyAddresses or self._has_node(pod)]
         nodes = {pod.spec.nodeName for pod in pods if pod.spec}
         zones = {name: zone for name in nodes if (zone := self._zone(name))}
@@ -229,6 +235,7 @@ class EndpointSliceController:
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
                 self._events.event(service, WARNING, "FailedToUpdateEndpointSlices", message, component=_COMPONENT)
             raise
+        self._pacing.pause(key, len(selected))
         return _NODE_S if len(pods) < len(selected) else None
 
     async def _write(self, decided: Plan, writes: Writes) -> None:

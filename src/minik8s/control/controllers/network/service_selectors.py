@@ -6,6 +6,9 @@ from typing import Any
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.informer import Informer
+from minik8s.control.controllers.shared.controller_refs import selector_of
+from minik8s.control.controllers.shared.pods import is_ready
+from minik8s.control.controllers.shared.selection import LabelIndex
 
 _INDEX = "selector"
 
@@ -16,6 +19,11 @@ def selects(service: Service, pod: Pod) -> bool:
     return bool(selector) and selector.items() <= (pod.metadata.labels or {}).items()
 
 
+def selected_pods(pods: LabelIndex[Pod], service: Service) -> list[Pod]:
+    """The pods that a Service with a selector selects."""
+    return pods.matching(service.metadata.namespace, selector_of(service))
+
+
 def index_selectors(services: Informer[Service]) -> None:
     """Index Services for `keys_of_services`."""
     services.add_index(_INDEX, _label)
@@ -23,8 +31,11 @@ def index_selectors(services: Informer[Service]) -> None:
 
 def keys_of_services(services: Informer[Service], pod: Pod) -> Iterable[str]:
     """The keys of the Services that select a pod."""
+    namespace, indexed = pod.metadata.namespace, services.store.indexed
+    if not indexed(_INDEX, namespace):
+        return
     for name, value in (pod.metadata.labels or {}).items():
-        for service in services.by_index(_INDEX, f"{pod.metadata.namespace}/{name}={value}"):
+        for service in indexed(_INDEX, f"{namespace}/{name}={value}").values():
             if selects(service, pod):
                 yield key_of(service)
 
@@ -35,9 +46,10 @@ def can_change_endpoints(type_: str, old: Any, new: Any) -> bool:
 
 
 def _label(service: Service) -> list[str]:
-    """One label that a pod must have for the Service to select it."""
+    """The namespace, and one label that a pod must have for the Service to select it."""
     selector = (service.spec.selector if service.spec else None) or {}
-    return [f"{service.metadata.namespace}/{name}={value}" for name, value in sorted(selector.items())[-1:]]
+    namespace = service.metadata.namespace
+    return [namespace, f"{namespace}/{max(selector)}={selector[max(selector)]}"] if selector else []
 
 
 def _endpoint_parts(pod: Pod) -> tuple[Any, ...]:
@@ -47,9 +59,5 @@ def _endpoint_parts(pod: Pod) -> tuple[Any, ...]:
         pod.metadata.labels,
         pod.metadata.deletionTimestamp is None,
         spec and spec.nodeName,
-        status and (status.phase, status.podIP, status.podIPs, _is_ready(status.conditions)),
+        status and (status.phase, status.podIP, status.podIPs, is_ready(pod)),
     )
-
-
-def _is_ready(conditions: Iterable[Any] | None) -> bool:
-    return any(condition.type == "Ready" and condition.status == "True" for condition in conditions or ())

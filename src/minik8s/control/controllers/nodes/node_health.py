@@ -130,8 +130,10 @@ def _taint_keys(node: Node, *, evict: bool) -> list[tuple[str, str]]:
 
 
 def _status(node: Node, type_: str) -> str | None:
-    conditions = (node.status.conditions if node.status else None) or ()
-    return next((condition.status for condition in conditions if condition.type == type_), None)
+    for condition in (node.status and node.status.conditions) or ():
+        if condition.type == type_:
+            return condition.status
+    return None
 
 
 def _time(now_s: float) -> str:

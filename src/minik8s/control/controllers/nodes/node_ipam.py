@@ -10,8 +10,9 @@ from collections.abc import Iterable, Iterator
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
-from minik8s.client.independent_writes import one_by_one
+from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process.log import get_logger
 
@@ -96,6 +97,7 @@ class NodeIpamController:
             else {}
         )
         self._nodes = context.informer(NODES)
+        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
 
     def watches(self) -> Iterable[Watch]:
         if not self._cluster_cidr:
@@ -103,24 +105,30 @@ class NodeIpamController:
         return (Watch(NODES, lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,)),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
+        if left_s := self._pacing.left_s(key):
+            return left_s
         nodes = list(self._nodes.items.values())
         allocated = [allocate(cidr, size, nodes) for cidr, size in self._ranges.items()]
         without = [node for node in nodes if not (node.spec and node.spec.podCIDR)]
-        with one_by_one() as attempt:
-            for node in without:
-                cidrs = [cidr for each in allocated if (cidr := each.get(node.metadata.name))]
-                if len(cidrs) < len(allocated):
-                    log.error(
-                        "the cluster CIDR has no free podCIDR left",
-                        node=node.metadata.name,
-                        cluster_cidr=self._cluster_cidr,
-                    )
-                    message = f"Node {node.metadata.name} status is now: CIDRNotAvailable"
-                    self._events.event(node, NORMAL, "CIDRNotAvailable", message, component="cidrAllocator")
-                    return 60.0
-                # The patch must fail if the Node has changed: a write of the previous leader may arrive late.
-                meta = {"resourceVersion": node.metadata.resourceVersion}
-                patch = {"metadata": meta, "spec": {"podCIDR": cidrs[0], "podCIDRs": cidrs}}
-                with attempt():
-                    await writes.patch(NODES, node.metadata.name, patch)
+        served = [node for node in without if all(node.metadata.name in each for each in allocated)]
+
+        async def assign(node: Node) -> None:
+            cidrs = [each[node.metadata.name] for each in allocated]
+            # The patch must fail if the Node has changed: a write of the previous leader may arrive late.
+            meta = {"resourceVersion": node.metadata.resourceVersion}
+            patch = {"metadata": meta, "spec": {"podCIDR": cidrs[0], "podCIDRs": cidrs}}
+            await writes.patch(NODES, node.metadata.name, patch)
+
+        await write_each(served, assign)
+        self._pacing.pause(key, len(nodes))
+        for node in without:
+            if not all(node.metadata.name in each for each in allocated):
+                self._report_exhaustion(node)
+                return 60.0
         return None
+
+    def _report_exhaustion(self, node: Node) -> None:
+        name = node.metadata.name
+        log.error("the cluster CIDR has no free podCIDR left", node=name, cluster_cidr=self._cluster_cidr)
+        message = f"Node {name} status is now: CIDRNotAvailable"
+        self._events.event(node, NORMAL, "CIDRNotAvailable", message, component="cidrAllocator")

@@ -51,6 +51,7 @@ class NodeLifecycleController:
         self._pods = context.informer(PODS)
         self._leases = context.informer(LEASES)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
+        self._nodes.add_index("ready", lambda node: [ready_status(node)])
         self._pulses: dict[str, NodeHeartbeat] = {}
         self._seen: dict[str, Node] = {}
         self._condemned: dict[str, set[str]] = {}  # node → UIDs of pods that will be evicted
@@ -82,14 +83,14 @@ class NodeLifecycleController:
             if ready_status(node) == "True":
                 self._emit(node, "NodeNotReady", f"Node {key} status is now: NodeNotReady")
             return 0.0  # taints and evictions follow from the new conditions
-        evict = not is_full_disruption(list(self._nodes.items.values()))
+        evict = bool(self._nodes.store.indexed("ready", "True")) or not is_full_disruption([node])
         taints = desired_taints(node, evict=evict, now_s=clock.now_s())
         if taints is not None:
             # The patch replaces the whole list, so it must fail if the Node has changed since it was read.
             meta = {"resourceVersion": node.metadata.resourceVersion}
             await writes.patch(NODES, key, {"metadata": meta, "spec": {"taints": taints or None}})
             return 0.0
-        pods = self._pods.by_index("node", key)
+        pods = self._pods.by_index("node", key) if _is_unhealthy(node) or self._condemned.get(key) else []
         waits: list[float | None] = []
         with one_by_one() as attempt:
             for pod in pods:
@@ -128,7 +129,7 @@ class NodeLifecycleController:
         """Returns the pod's node if it is unhealthy. Pods on healthy nodes are never evicted."""
         name = pod.spec.nodeName if pod.spec else None
         node = self._nodes.get(name) if name else None
-        if name and node is not None and (ready_status(node) != "True" or _no_execute(node)):
+        if name and node is not None and _is_unhealthy(node):
             yield name
 
     async def _mark_not_ready(self, pod: Pod, writes: Writes) -> None:
@@ -194,6 +195,10 @@ def _sign_of_life(node: Node, lease: Lease | None) -> tuple[object, ...]:
 def _is_newer(lease: Lease | None, than_s: float) -> bool:
     renewed = lease.spec.renewTime if lease and lease.spec else None
     return renewed is not None and renewed.timestamp() > than_s
+
+
+def _is_unhealthy(node: Node) -> bool:
+    return ready_status(node) != "True" or bool(_no_execute(node))
 
 
 def _no_execute(node: Node) -> list[Taint]:

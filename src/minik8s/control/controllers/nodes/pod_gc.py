@@ -13,10 +13,11 @@ from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.controller import Writes
-from minik8s.client.independent_writes import one_by_one
 from minik8s.control.controllers.nodes.node_health import ready_status
 from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import timestamp
 
@@ -61,6 +62,7 @@ class PodGarbageCollector:
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
         self._pods.add_index("unplaced", lambda pod: [_UNPLACED] if _is_unplaced(pod) else [])
         self._pods.add_index("ended", lambda pod: [_ENDED] if _has_ended(pod) else [])
+        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
         self._missing: dict[str, float] = {}  # node → since when it has been missing
 
     def watches(self) -> Iterable[Watch]:
@@ -68,7 +70,11 @@ class PodGarbageCollector:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _ENDED:
-            await self._delete_all(finished_pods_to_delete(self._pods.by_index("ended", _ENDED)), writes)
+            if left_s := self._pacing.left_s(key):
+                return left_s
+            ended = self._pods.by_index("ended", _ENDED)
+            await self._delete_all(finished_pods_to_delete(ended), writes)
+            self._pacing.pause(key, len(ended))
             return None
         if key == _UNPLACED:
             await self._delete_all(self._pods.by_index("unplaced", _UNPLACED), writes)
@@ -99,10 +105,7 @@ class PodGarbageCollector:
         return True
 
     async def _delete_all(self, pods: Iterable[Pod], writes: Writes, *, message: str = "") -> None:
-        with one_by_one() as attempt:
-            for pod in list(pods):
-                with attempt():
-                    await self._delete(pod, writes, message=message)
+        await write_each(pods, lambda pod: self._delete(pod, writes, message=message))
 
     async def _delete(self, pod: Pod, writes: Writes, *, message: str = "") -> None:
         """Marks the pod as Failed, because no kubelet will, and deletes it without a grace period."""
@@ -132,12 +135,12 @@ class PodGarbageCollector:
             yield name
         if _is_unplaced(pod):
             yield _UNPLACED
-        if _has_ended(pod) and len(self._pods.by_index("ended", _ENDED)) > ENDED_MAX:
+        if _has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > ENDED_MAX:
             yield _ENDED
 
 
 def _is_unplaced(pod: Pod) -> bool:
-    return pod_rules.is_ending(pod) and not (pod.spec and pod.spec.nodeName)
+    return not (pod.spec and pod.spec.nodeName) and pod_rules.is_ending(pod)
 
 
 def _has_ended(pod: Pod) -> bool:

@@ -20,8 +20,8 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.client.independent_writes import OVERLOADED
 from minik8s.control.controllers.shared.adoption import adopt_and_release
+from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 from minik8s.control.controllers.shared.pods import is_terminating
@@ -29,6 +29,8 @@ from minik8s.kit.data.ids import new_suffix
 
 # The maximum number of creates or deletes in one reconcile, as upstream.
 BURST = 500
+# Larger batches would only wait in the API server, and delay the requests of others.
+_BATCH_MAX = 64
 # As upstream's generateName: the name with its suffix is a valid host name.
 _PREFIX_CHARS_MAX = 58
 
@@ -65,7 +67,9 @@ class PodControl:
 
     def pending_deletions(self, key: str, pods: Iterable[Pod]) -> set[str]:
         """Returns the UIDs of `pods` with a delete request of unknown outcome. They have to be deleted first."""
-        uids = self._condemned.pop(key, set()) & {pod.metadata.uid for pod in pods if not is_terminating(pod)}
+        uids = self._condemned.pop(key, set())
+        if uids:
+            uids &= {pod.metadata.uid for pod in pods if not is_terminating(pod)}
         if uids:
             self._condemned[key] = uids
         return uids
@@ -88,7 +92,7 @@ class PodControl:
         size = 1
         while places:
             batch = [(place, self._suffix(key, place, make)) for place in places[:size]]
-            places, size = places[size:], size * 2
+            places, size = places[size:], min(size * 2, _BATCH_MAX)
             async with asyncio.TaskGroup() as tasks:
                 creations = [tasks.create_task(self._create_one(owner, make(*entry), writes)) for entry in batch]
             failures = {entry: error for entry, task in zip(batch, creations, strict=True) if (error := task.result())}
@@ -103,8 +107,8 @@ class PodControl:
         self, owner: Any, victims: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> Failure | None:
         """Deletes pods, and removes `finalizer` from them if given. Continues after an error, and returns the first."""
-        failure: Failure | None = None
-        for pod in victims:
+
+        async def delete_one(pod: Pod) -> None:
             meta = pod.metadata
             try:
                 if finalizer:
@@ -112,15 +116,17 @@ class PodControl:
                 await writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid)
             except StatusError as error:
                 self.tell(owner, WARNING, "FailedDelete", self._wording("delete", owner, meta.name, error.message))
-                failure = failure or ("FailedDelete", error)
                 if error.code >= 500:
                     self._condemned.setdefault(key_of(owner), set()).add(meta.uid)
-                if error.reason in OVERLOADED:
-                    break
-                continue
+                raise
             self._condemned.get(key_of(owner), set()).discard(meta.uid)
             self.tell(owner, NORMAL, "SuccessfulDelete", self._wording("delete", owner, meta.name, ""))
-        return failure
+
+        try:
+            await write_each(victims, delete_one)
+        except StatusError as error:
+            return "FailedDelete", error
+        return None
 
     async def repeat_deletions(self, owner: Any, pods: Iterable[Pod], writes: Writes) -> bool:
         """Repeats delete requests of unknown outcome. Returns whether there were any.

@@ -3,6 +3,7 @@
 As upstream's podutils.
 """
 
+import heapq
 import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,7 +22,7 @@ _PHASE_RANK = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 def is_active(pod: Pod) -> bool:
     """Whether the pod counts as a replica: it has neither finished nor been deleted."""
-    return phase(pod) not in ("Succeeded", "Failed") and not is_terminating(pod)
+    return not is_terminating(pod) and phase(pod) not in ("Succeeded", "Failed")
 
 
 def is_terminating(pod: Pod) -> bool:
@@ -48,8 +49,10 @@ def addresses(pod: Pod) -> list[str]:
 
 def condition(pod: Pod, type_: str) -> PodCondition | None:
     """Returns the pod's condition of a type."""
-    conditions = (pod.status.conditions if pod.status else None) or ()
-    return next((item for item in conditions if item.type == type_), None)
+    for item in (pod.status and pod.status.conditions) or ():
+        if item.type == type_:
+            return item
+    return None
 
 
 def is_ready(pod: Pod) -> bool:
@@ -97,7 +100,7 @@ def victims(pods: Sequence[Pod], count: int, *, related: Iterable[Pod], now_s: f
         return _compare_ages(left, right, left.created_s, right.created_s, now_s)
 
     ranks = [_rank(pod, on_node) for pod in pods]
-    return [rank.pod for rank in sorted(ranks, key=cmp_to_key(compare))[:count]]
+    return [rank.pod for rank in heapq.nsmallest(count, ranks, key=cmp_to_key(compare))]
 
 
 def latest(pods: Sequence[Pod]) -> list[Pod]:

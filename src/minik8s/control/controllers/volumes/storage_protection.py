@@ -148,7 +148,7 @@ def _class_names(user: PersistentVolume | PersistentVolumeClaim) -> list[str]:
 
 def _claim_keys(pod: Pod) -> list[str]:
     assert pod.metadata is not None
-    return [f"{pod.metadata.namespace}/{name}" for name in _names(pod)]
+    return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.of_pod(pod)]
 
 
 def _names(pod: Pod) -> list[str]:

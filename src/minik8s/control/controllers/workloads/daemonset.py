@@ -14,13 +14,15 @@ import msgspec
 
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, matching_keys
+from minik8s.control.controllers.shared.controller_refs import claim
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
+from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads import daemon_pods
 from minik8s.control.controllers.workloads.daemon_rollout import DaemonNode, roll
 from minik8s.control.controllers.workloads.revision_history import HASH, RevisionHistory
@@ -99,7 +101,8 @@ class DaemonSetController:
         self._daemonsets = context.informer(DAEMONSETS)
         self._nodes = context.informer(NODES)
         self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._owners = OwnerIndex(self._daemonsets, self._pods)
+        self._pacing = Pacing(context.clock, pause_per_object_s=200e-6)
         self._control = PodControl(context, DAEMONSETS, component="daemonset-controller")
         self._history = RevisionHistory(context, DAEMONSETS, label=HASH)
         # key → node → (when its finished pod may be replaced, the next delay)
@@ -108,8 +111,8 @@ class DaemonSetController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(DAEMONSETS, lambda daemonset: [key_of(daemonset)]),
-            Watch(PODS, self._keys_of_pod),
-            Watch(NODES, lambda node: list(self._daemonsets.items)),
+            Watch(PODS, self._owners.keys),
+            Watch(NODES, lambda node: list(self._daemonsets.items), _can_change_eligibility),
             self._history.watch(),
         )
 
@@ -117,12 +120,15 @@ class DaemonSetController:
         daemonset = self._daemonsets.get(key)
         if daemonset is None:
             self._control.forget(key)
+            self._pacing.forget(key)
             self._resting.pop(key, None)
             return None
         assert daemonset.metadata is not None
         if daemonset.metadata.deletionTimestamp is not None:
             return None
-        candidates = self._pods.by_index("namespace", daemonset.metadata.namespace or "")
+        if left_s := self._pacing.left_s(key):
+            return left_s
+        candidates = self._owners.candidates(daemonset)
         if await self._control.repeat_deletions(daemonset, candidates, writes):
             return None  # the changed pods trigger another reconcile
         history = await self._history.keep(daemonset, writes)
@@ -152,6 +158,7 @@ class DaemonSetController:
             raise failure[1]
         live = {f"{daemonset.metadata.name}-{(pod.metadata.labels or {}).get(HASH)}" for pod in candidates}
         await self._history.trim(daemonset, history, live, writes)
+        self._pacing.pause(key, max(len(candidates), len(self._nodes.items)))
         return decided.again_s
 
     def _note_ended(self, key: str, daemonset: DaemonSet, ended: Iterable[Pod], now_s: float) -> None:
@@ -174,11 +181,10 @@ class DaemonSetController:
         patch = {"metadata": {"uid": meta.uid}, "status": counts}
         await writes.patch(DAEMONSETS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
 
-    def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        key = controller_key(pod, DAEMONSETS)
-        if key:
-            return [key]
-        return matching_keys(pod, self._daemonsets.items.values()) if controller_of(pod) is None else ()
+
+def _can_change_eligibility(type_: str, old: Any, new: Any) -> bool:
+    """Whether an event of a node can change which DaemonSets run there. A change of its status cannot."""
+    return type_ != "MODIFIED" or old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints
 
 
 def _replace_ended(actions: Plan, live: Sequence[Pod], resting: Mapping[str, float], now_s: float) -> None:

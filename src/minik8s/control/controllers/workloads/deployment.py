@@ -23,7 +23,8 @@ from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, matching_keys, owner_reference
+from minik8s.control.controllers.shared.controller_refs import claim, controller_key, owner_reference
+from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads import deployment_revisions, rollout
 from minik8s.control.controllers.workloads.deployment_status import StatusPlan, failure_of, status_of
 
@@ -97,14 +98,13 @@ class DeploymentController:
         self._context = context
         self._deployments = context.informer(DEPLOYMENTS)
         self._replicasets = context.informer(REPLICASETS)
-        self._pods = context.informer(PODS)
-        self._replicasets.add_index("namespace", lambda replicaset: [replicaset.metadata.namespace])
-        self._pods.add_index("replicaset", _controller_uids)
+        self._owners = OwnerIndex(self._deployments, self._replicasets)
+        self._pod_owners = OwnerIndex(self._replicasets, context.informer(PODS))
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(DEPLOYMENTS, lambda deployment: [key_of(deployment)]),
-            Watch(REPLICASETS, self._keys_of_replicaset),
+            Watch(REPLICASETS, self._owners.keys),
             Watch(PODS, self._keys_of_pod),
         )
 
@@ -113,7 +113,7 @@ class DeploymentController:
         if deployment is None:
             return None
         assert deployment.metadata is not None
-        claimed = claim(deployment, self._replicasets.by_index("namespace", deployment.metadata.namespace or ""))
+        claimed = claim(deployment, self._owners.candidates(deployment))
         await adopt_and_release(
             self._context.client,
             deployment,
@@ -124,11 +124,11 @@ class DeploymentController:
             writes=writes,
         )
         new = deployment_revisions.newest(deployment, claimed.owned)
-        old_pods = [pod for replicaset in claimed.owned if replicaset is not new for pod in self._pods_of(replicaset)]
+        old = [replicaset for replicaset in claimed.owned if replicaset is not new]
         actions = plan(
             deployment,
             claimed.owned,
-            old_pods_exist=any(pod_rules.phase(pod) not in ("Succeeded", "Failed") for pod in old_pods),
+            old_pods_exist=rollout.is_recreate(deployment) and any(map(self._has_unfinished_pods, old)),
             collisions=(deployment.status and deployment.status.collisionCount) or 0,
             now_s=self._context.clock.now_s(),
         )
@@ -208,20 +208,13 @@ class DeploymentController:
         patch = {"metadata": {"uid": meta.uid}, "status": status}
         await writes.patch(DEPLOYMENTS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
-    def _pods_of(self, replicaset: ReplicaSet) -> list[Pod]:
-        return self._pods.by_index("replicaset", replicaset.metadata.uid)
-
-    def _keys_of_replicaset(self, replicaset: ReplicaSet) -> Iterable[str]:
-        key = controller_key(replicaset, DEPLOYMENTS)
-        if key:
-            return [key]
-        orphan = controller_of(replicaset) is None
-        return matching_keys(replicaset, self._deployments.items.values()) if orphan else ()
+    def _has_unfinished_pods(self, replicaset: ReplicaSet) -> bool:
+        pods = self._pod_owners.controlled(replicaset).values()
+        return any(pod_rules.phase(pod) not in ("Succeeded", "Failed") for pod in pods)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         """Returns the Deployment of an ended pod if its strategy is Recreate, which waits for old pods to be gone."""
-        owner = controller_key(pod, REPLICASETS)
-        if owner is None or (pod.metadata.deletionTimestamp is None and pod_rules.is_active(pod)):
+        if pod_rules.is_active(pod) or (owner := controller_key(pod, REPLICASETS)) is None:
             return ()
         replicaset = self._replicasets.get(owner)
         key = controller_key(replicaset, DEPLOYMENTS) if replicaset else None
@@ -333,8 +326,3 @@ def _expired(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaS
         and not (replicaset.status and replicaset.status.replicas)
         and rollout.is_settled(replicaset)
     ]
-
-
-def _controller_uids(obj: Any) -> list[str]:
-    controller = controller_of(obj)
-    return [controller.uid] if controller else []

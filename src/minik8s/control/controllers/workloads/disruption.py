@@ -17,11 +17,13 @@ from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import OwnerReference, controller_of, key_of, split_key
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS, PodDisruptionBudget
-from minik8s.api.selectors import label_selector_matches
+from minik8s.api.selectors import from_label_selector
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.selection import LabelIndex, SelectorIndex
 from minik8s.control.controllers.workloads import expected_pod_counts
 from minik8s.control.controllers.workloads.expected_pod_counts import ExpectedPodCounts, NoScale, Size
 from minik8s.kit.time.clock import timestamp
@@ -86,25 +88,28 @@ class DisruptionController:
         self._context = context
         self._budgets = context.informer(PODDISRUPTIONBUDGETS)
         self._budgets.add_index("namespace", _namespaces)
-        self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", _namespaces)
+        self._selectors = SelectorIndex(self._budgets)
+        self._pods = LabelIndex(context.informer(PODS))
+        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
         self._sizes = ExpectedPodCounts(context)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(PODDISRUPTIONBUDGETS, lambda budget: [key_of(budget)]),
-            Watch(PODS, self._keys_of_pod),
-            *(Watch(kind, self._keys_in_namespace) for kind in expected_pod_counts.KINDS),
+            Watch(PODS, self._selectors.keys),
+            *(Watch(kind, self._keys_in_namespace, _can_change_size) for kind in expected_pod_counts.KINDS),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         budget = self._budgets.get(key)
         if budget is None or budget.metadata is None:
+            self._pacing.forget(key)
             return None
+        if left_s := self._pacing.left_s(key):
+            return left_s
         now_s = self._context.clock.now_s()
         selector = budget.spec.selector if budget.spec else None
-        candidates = self._pods.by_index("namespace", budget.metadata.namespace or "")
-        pods = [pod for pod in candidates if label_selector_matches(selector, pod.metadata.labels)]
+        pods = self._pods.matching(budget.metadata.namespace or "", from_label_selector(selector))
         before: dict[str, Any] = msgspec.to_builtins(budget.status) if budget.status else {}
         try:
             sizes = await self._sizes.of(pods) if _counts_sets(budget) else {}
@@ -133,6 +138,7 @@ class DisruptionController:
         after["conditions"] = self._conditions(before.get("conditions") or [], verdict, generation)
         if after != {field: value for field, value in before.items() if value is not None}:
             await self._write(key, budget, before, after, writes)
+        self._pacing.pause(key, len(pods))
         return again_s
 
     async def _write(
@@ -162,12 +168,6 @@ class DisruptionController:
         }
         return [*(condition for condition in before if condition["type"] != type_), condition]
 
-    def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        assert pod.metadata is not None
-        for budget in self._budgets.by_index("namespace", pod.metadata.namespace or ""):
-            if label_selector_matches(budget.spec.selector if budget.spec else None, pod.metadata.labels):
-                yield key_of(budget)
-
     def _keys_in_namespace(self, obj: Any) -> Iterable[str]:
         return [key_of(budget) for budget in self._budgets.by_index("namespace", obj.metadata.namespace or "")]
 
@@ -181,6 +181,11 @@ class DisruptionController:
 
     def _emit(self, budget: PodDisruptionBudget, type_: str, reason: str, message: str) -> None:
         self._context.events.event(budget, type_, reason, message, component=_COMPONENT)
+
+
+def _can_change_size(type_: str, old: Any, new: Any) -> bool:
+    """Whether an event of a workload can change the number of expected pods. A change of its status cannot."""
+    return type_ != "MODIFIED" or old.spec != new.spec or old.metadata.ownerReferences != new.metadata.ownerReferences
 
 
 def _counts_sets(budget: PodDisruptionBudget) -> bool:

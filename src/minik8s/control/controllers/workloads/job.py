@@ -15,11 +15,13 @@ from minik8s.api.batch_v1 import JOBS, Job
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.controller import Writes
-from minik8s.client.independent_writes import one_by_one
 from minik8s.control.controllers.shared import pods as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, matching_keys
+from minik8s.control.controllers.shared.controller_refs import claim, controller_key
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
+from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads import job_completion, job_pods
 from minik8s.control.controllers.workloads.job_completion import FINAL
 from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts, tally
@@ -79,7 +81,8 @@ class JobController:
         self._context = context
         self._jobs = context.informer(JOBS)
         self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._owners = OwnerIndex(self._jobs, self._pods)
+        self._pacing = Pacing(context.clock, pause_per_object_s=50e-6)
         self._pods.add_index("job", _job_keys)
         self._control = PodControl(context, JOBS, component="job-controller")
 
@@ -90,12 +93,14 @@ class JobController:
         job = self._jobs.get(key)
         if job is not None and job.spec is not None and job.spec.managedBy not in (None, _OURS):
             return None
+        if left_s := self._pacing.left_s(key):
+            return left_s
         await self._let_orphans_go(key, job, writes)
         if job is None or _is_over(job):
             self._control.forget(key)
+            self._pacing.pause(key, len(self._pods.store.indexed("job", key)))
             return None
-        assert job.metadata is not None
-        candidates = self._pods.by_index("namespace", job.metadata.namespace or "")
+        candidates = self._owners.candidates(job)
         pending_deletions = self._control.pending_deletions(key, candidates)
         decided = plan(job, candidates, pending_deletions=pending_deletions, now_s=self._context.clock.now_s())
         await self._control.claim(job, decided.adopt, decided.release, writes, finalizer=job_pods.FINALIZER)
@@ -108,12 +113,10 @@ class JobController:
         failure = await self._control.delete(job, decided.delete, writes, finalizer=job_pods.FINALIZER) or failure
         failure = await self._control.delete(job, decided.stop, writes) or failure
         await self._write_status(job, decided, writes)
-        with one_by_one() as attempt:
-            for pod in decided.let_go:
-                with attempt():
-                    await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
+        await write_each(decided.let_go, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes))
         if failure:
             raise failure[1]
+        self._pacing.pause(key, len(candidates))
         return decided.again_s
 
     async def _write_status(self, job: Job, decided: Plan, writes: Writes) -> None:
@@ -127,20 +130,22 @@ class JobController:
 
     async def _let_orphans_go(self, key: str, job: Job | None, writes: Writes) -> None:
         """Removes the finalizer from pods whose Job is gone or has finished, and deletes pods created too late."""
-        with one_by_one() as attempt:
-            for pod in self._pods.by_index("job", key):
-                owner = controller_of(pod)
-                is_ours = job is not None and owner is not None and owner.uid == job.metadata.uid
-                if job is not None and not _is_over(job) and (is_ours or owner is None):
-                    continue
-                with attempt():
-                    await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
-                    if is_ours and job_completion.is_finished(job) and pod_rules.is_active(pod):
-                        await self._control.delete(job, [pod], writes)
+        is_running = job is not None and not _is_over(job)
+
+        def is_ours(pod: Pod) -> bool:
+            owner = controller_of(pod)
+            return job is not None and owner is not None and owner.uid == job.metadata.uid
+
+        async def let_go(pod: Pod) -> None:
+            await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
+            if is_ours(pod) and job_completion.is_finished(job) and pod_rules.is_active(pod):
+                await self._control.delete(job, [pod], writes)
+
+        pods = self._pods.by_index("job", key)
+        await write_each([pod for pod in pods if not is_running or (controller_of(pod) and not is_ours(pod))], let_go)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        orphan_of = () if controller_of(pod) else matching_keys(pod, self._jobs.items.values())
-        return {*_job_keys(pod), *orphan_of}
+        return _job_keys(pod) if controller_of(pod) else [*_job_keys(pod), *self._owners.keys(pod)]
 
 
 def _is_over(job: Job) -> bool:
@@ -237,6 +242,6 @@ def _job_keys(pod: Pod) -> list[str]:
     """Returns the Job that owns a pod, or that owned it and has left its finalizer."""
     key = controller_key(pod, JOBS)
     name = (pod.metadata.labels or {}).get(job_pods.JOB_NAME)
-    if key is None and controller_of(pod) is None and name and job_pods.is_tracked(pod):
+    if key is None and name and controller_of(pod) is None and job_pods.is_tracked(pod):
         key = f"{pod.metadata.namespace}/{name}"
     return [key] if key else []

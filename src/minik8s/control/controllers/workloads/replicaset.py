@@ -1,12 +1,14 @@
 """The ReplicaSet controller: keeps the number of pods equal to spec.replicas.
 
-`plan` decides which pods to create or delete, and `pod_control` carries it out.
+`plan` decides which pods to create or delete, and `pod_control` carries it out. The controller counts pods as they
+change. While a ReplicaSet grows or keeps its size, `plan_from_counts` decides without looking at any pod.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from minik8s.api.apps_v1 import REPLICASETS, ReplicaSet
 from minik8s.api.core_v1 import PODS, Pod
@@ -15,13 +17,17 @@ from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, matching_keys
+from minik8s.control.controllers.shared.controller_refs import claim, selector_of
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.control.controllers.shared.pod_control import BURST, Failure, PodControl, generated, pod_document
+from minik8s.control.controllers.shared.selection import OwnerIndex
+from minik8s.control.controllers.workloads.replica_counts import ReplicaCounts
 from minik8s.kit.time.clock import timestamp
 
-# Each reconcile counts all pods, so in namespaces with more pods than this it is done less often.
-_MANY = 100
-_PAUSE_S = 0.2
+# The pause after a reconcile that has looked at each pod.
+_PAUSE_PER_POD_S = 50e-6
+# The pause after a write of the status of a large ReplicaSet. Each one causes a write of its Deployment, too.
+_STATUS_PAUSE_S = 0.25
 
 
 class Plan(msgspec.Struct, frozen=True):
@@ -51,34 +57,35 @@ def plan(
     """
     assert replicaset.spec is not None and replicaset.metadata is not None
     claimed = claim(replicaset, pods)
+    counts = ReplicaCounts(claimed.owned)
+    decided = replace(plan_from_counts(replicaset, counts, now_s=now_s), adopt=claimed.adopt, release=claimed.release)
+    if claimed.adopt:
+        return replace(decided, create=0)  # Adopted pods count from the next reconcile on.
+    surplus = min(_surplus(replicaset, counts), BURST)
+    if surplus <= 0:
+        return decided
     active = [pod for pod in claimed.owned if pod_rules.is_active(pod)]
-    desired = 1 if replicaset.spec.replicas is None else replicaset.spec.replicas
-    min_ready_s = replicaset.spec.minReadySeconds or 0
-    waits = [pod_rules.available_in_s(pod, min_ready_s, now_s) for pod in active]
+    doubtful = [pod for pod in active if pod.metadata.uid in pending_deletions]
+    others = [pod for pod in active if pod.metadata.uid not in pending_deletions]
+    if _desired(replicaset):  # As upstream, the order does not matter if all pods are deleted.
+        others = pod_rules.victims(others, surplus, related=related, now_s=now_s)
+    return replace(decided, delete=[*doubtful, *others][:surplus])
+
+
+def plan_from_counts(replicaset: ReplicaSet, counts: ReplicaCounts, *, now_s: float) -> Plan:
+    """Returns the status of a ReplicaSet with the counted pods, and how many to create."""
+    assert replicaset.spec is not None and replicaset.metadata is not None
     template = replicaset.spec.template.metadata if replicaset.spec.template else None
-    labels = ((template.labels if template else None) or {}).items()
+    unavailable, again_s = counts.unavailable(replicaset.spec.minReadySeconds or 0, now_s)
     status = {
-        "replicas": len(active),
-        "fullyLabeledReplicas": sum(labels <= (pod.metadata.labels or {}).items() for pod in active),
-        "readyReplicas": sum(wait is not None for wait in waits),
-        "availableReplicas": sum(wait == 0 for wait in waits),
-        "terminatingReplicas": sum(map(pod_rules.is_ending, claimed.owned)),
+        "replicas": counts.replicas(),
+        "fullyLabeledReplicas": counts.labeled((template.labels if template else None) or {}),
+        "readyReplicas": counts.ready,
+        "availableReplicas": counts.ready - unavailable,
+        "terminatingReplicas": counts.terminating,
         "observedGeneration": replicaset.metadata.generation or 0,
     }
-    again_s = min((wait for wait in waits if wait), default=None)
-    if replicaset.metadata.deletionTimestamp is not None or claimed.adopt:
-        # Adopted pods count from the next reconcile on.
-        return Plan(claimed.adopt, claimed.release, status=status, again_s=again_s)
-    surplus = len(active) - desired
-    delete: list[Pod] = []
-    if surplus > 0:
-        delete = pod_rules.victims(active, len(active), related=related, now_s=now_s)
-        delete.sort(
-            key=lambda pod: pod.metadata.uid not in pending_deletions
-        )  # a stable sort: otherwise keeps the ranking
-        del delete[min(surplus, BURST) :]
-    create = min(max(-surplus, 0), BURST)
-    return Plan((), claimed.release, create, delete, status, again_s)
+    return Plan(create=min(max(-_surplus(replicaset, counts), 0), BURST), status=status, again_s=again_s)
 
 
 class ReplicaSetController:
@@ -96,38 +103,39 @@ class ReplicaSetController:
         self._context = context
         self._replicasets = context.informer(self.kind)
         self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._pods.add_handler(self._count)
+        self._owners = OwnerIndex(self._replicasets, self._pods)
         self._replicasets.add_index("controller", _controller_uids)
-        self._counted: dict[str, tuple[float, str | None]] = {}  # when pods were counted, for which state of the object
+        self._counts: dict[tuple[str, str], ReplicaCounts] = {}  # by the namespace and UID of the controller
+        self._plan_pacing = Pacing(context.clock, pause_per_object_s=_PAUSE_PER_POD_S)
+        self._status_pacing = Pacing(context.clock, pause_per_object_s=0.0, pause_min_s=_STATUS_PAUSE_S)
         self._control = PodControl(context, self.kind, component=self.component)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(self.kind, lambda replicaset: [key_of(replicaset)]),
-            Watch(PODS, self._keys_of_pod, can_change_replicas),
+            Watch(PODS, self._owners.keys, can_change_replicas),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         replicaset = self._replicasets.get(key)
         if replicaset is None:
             self._control.forget(key)
-            self._counted.pop(key, None)
+            self._plan_pacing.forget(key)
+            self._status_pacing.forget(key)
             return None
-        assert replicaset.metadata is not None
-        candidates = self._pods.by_index("namespace", replicaset.metadata.namespace or "")
-        begun_s, revision = self._context.clock.monotonic_s(), replicaset.metadata.resourceVersion
-        counted_at_s, counted = self._counted.get(key, (0.0, None))
-        if len(candidates) > _MANY and counted == revision and (left_s := counted_at_s + _PAUSE_S - begun_s) > 0:
+        counts, now_s = self._counts_of(replicaset), self._context.clock.now_s()
+        if self._do_counts_suffice(replicaset, counts):
+            decided, examined = plan_from_counts(replicaset, counts, now_s=now_s), 0
+            if _is_progress(replicaset, decided) and (left_s := self._status_pacing.left_s(key)):
+                return left_s
+        elif left_s := self._plan_pacing.left_s(key):
             return left_s
-        related = self._related(replicaset, candidates)
-        pending_deletions = self._control.pending_deletions(key, candidates)
-        decided = plan(
-            replicaset,
-            candidates,
-            related=related,
-            pending_deletions=pending_deletions,
-            now_s=self._context.clock.now_s(),
-        )
+        else:
+            pods = self._owners.candidates(replicaset)
+            pending = self._control.pending_deletions(key, pods)
+            decided = plan(replicaset, pods, related=self._related(replicaset), pending_deletions=pending, now_s=now_s)
+            examined = len(pods)
         await self._control.claim(replicaset, decided.adopt, decided.release, writes)
 
         def make(place: str, suffix: str) -> dict[str, Any]:
@@ -139,24 +147,39 @@ class ReplicaSetController:
         await self._write_status(replicaset, decided.status, failure, writes)
         if failure:
             raise failure[1]
-        self._counted[key] = begun_s, revision
+        self._plan_pacing.pause(key, examined)
         return decided.again_s
 
-    def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        key = controller_key(pod, self.kind)
-        if key:
-            return [key]
-        return matching_keys(pod, self._replicasets.items.values()) if controller_of(pod) is None else ()
+    def _count(self, type_: str, old: Pod | None, new: Pod) -> None:
+        """Updates the counts for an event of a pod."""
+        for pod, change in ((old, -1), (None if type_ == "DELETED" else new, 1)):
+            if pod is not None and (controller := controller_of(pod)) and controller.kind == self.kind.name:
+                key = pod.metadata.namespace, controller.uid
+                counts = self._counts.get(key) or self._counts.setdefault(key, ReplicaCounts())
+                counts.count(pod, change)
+                if not counts.pods:
+                    del self._counts[key]
 
-    def _related(self, replicaset: ReplicaSet, candidates: Iterable[Pod]) -> list[Pod]:
-        """Returns the pods of all ReplicaSets of the same Deployment; as upstream, none without a Deployment."""
-        siblings = [
-            replicaset
-            for uid in _controller_uids(replicaset)
-            for replicaset in self._replicasets.by_index("controller", uid)
-        ]
-        uids = {sibling.metadata.uid for sibling in siblings}
-        return [pod for pod in candidates if (owner := controller_of(pod)) and owner.uid in uids]
+    def _counts_of(self, replicaset: ReplicaSet) -> ReplicaCounts:
+        return self._counts.get((replicaset.metadata.namespace, replicaset.metadata.uid)) or ReplicaCounts()
+
+    def _do_counts_suffice(self, replicaset: ReplicaSet, counts: ReplicaCounts) -> bool:
+        """Whether no pod has to be deleted, adopted or released."""
+        if replicaset.metadata.deletionTimestamp is not None:
+            return True
+        selector = selector_of(replicaset)
+        return (
+            _surplus(replicaset, counts) <= 0
+            and sum(counts.pods.values()) == len(self._owners.controlled(replicaset))
+            and all(selector is not None and selector.matches(dict(labels)) for labels in counts.pods)
+            and all(map(pod_rules.is_terminating, self._owners.orphans(replicaset)))
+        )
+
+    def _related(self, replicaset: ReplicaSet) -> Iterator[Pod]:
+        """Yields the pods of all ReplicaSets of the same Deployment; as upstream, none without a Deployment."""
+        for uid in _controller_uids(replicaset):
+            for sibling in self._replicasets.by_index("controller", uid):
+                yield from self._owners.controlled(sibling).values()
 
     async def _write_status(
         self,
@@ -175,6 +198,7 @@ class ReplicaSetController:
         meta = replicaset.metadata
         patch = {"metadata": {"uid": meta.uid}, "status": status}
         await writes.patch(self.kind, meta.name, patch, namespace=meta.namespace, subresource="status")
+        self._status_pacing.pause(key_of(replicaset), counts["replicas"] + (counts.get("terminatingReplicas") or 0))
 
     def _conditions(self, replicaset: ReplicaSet, failure: Failure | None) -> list[dict[str, Any]]:
         old = [
@@ -194,6 +218,24 @@ class ReplicaSetController:
 def can_change_replicas(type_: str, old: Any, new: Any) -> bool:
     """Whether an event of a pod can change the number of replicas, or of those that are ready."""
     return type_ != "MODIFIED" or _replica_parts(old) != _replica_parts(new)
+
+
+def _desired(replicaset: ReplicaSet) -> int:
+    assert replicaset.spec is not None
+    return 1 if replicaset.spec.replicas is None else replicaset.spec.replicas
+
+
+def _surplus(replicaset: ReplicaSet, counts: ReplicaCounts) -> int:
+    """Returns how many pods to delete; negative: to create."""
+    return 0 if replicaset.metadata.deletionTimestamp is not None else counts.replicas() - _desired(replicaset)
+
+
+def _is_progress(replicaset: ReplicaSet, decided: Plan) -> bool:
+    """Whether a plan only reports that pods are on their way, which can wait for a moment."""
+    status = decided.status
+    is_observed = replicaset.status is not None and replicaset.status.observedGeneration == status["observedGeneration"]
+    is_complete = status["availableReplicas"] == _desired(replicaset) and not status["terminatingReplicas"]
+    return is_observed and not decided.create and not is_complete
 
 
 def _replica_parts(pod: Pod) -> tuple[Any, ...]:

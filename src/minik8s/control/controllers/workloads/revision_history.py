@@ -17,6 +17,7 @@ from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim, controller_key, owner_reference
+from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.shared.template_equality import first_like, template_of
 from minik8s.control.controllers.workloads.deployment_revisions import template_hash
 
@@ -82,7 +83,7 @@ class RevisionHistory:
         self._kind = kind
         self._label = label
         self._revisions = context.informer(CONTROLLERREVISIONS)
-        self._revisions.add_index("namespace", lambda revision: [revision.metadata.namespace])
+        self._owners = OwnerIndex(context.informer(kind), self._revisions)
 
     def watch(self) -> Watch:
         """Returns the watch on revisions for the owner's controller."""
@@ -93,7 +94,7 @@ class RevisionHistory:
 
         Creates or renumbers the revision of the current template, so that it is the newest.
         """
-        claimed = claim(owner, self._revisions.by_index("namespace", owner.metadata.namespace))
+        claimed = claim(owner, self._owners.candidates(owner))
         await adopt_and_release(
             self._client,
             owner,

@@ -25,7 +25,7 @@ def stale_in_s(pod: Pod, now_s: float) -> float | None:
         return None
     for condition in (pod.status and pod.status.conditions) or ():
         # A kubelet that terminates a pod may take any time until the pod is deleted.
-        if (condition.type, condition.status) == (_TARGET, "True") and condition.reason != "TerminationByKubelet":
+        if condition.type == _TARGET and condition.status == "True" and condition.reason != "TerminationByKubelet":
             since_s = condition.lastTransitionTime.timestamp() if condition.lastTransitionTime else now_s
             return max(0.0, since_s + _TIMEOUT_S - now_s)
     return None

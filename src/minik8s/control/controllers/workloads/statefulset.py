@@ -17,12 +17,14 @@ import msgspec
 from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.controller_refs import claim, controller_key, matching_keys
+from minik8s.control.controllers.shared.controller_refs import claim
+from minik8s.control.controllers.shared.pacing import Pacing
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
+from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads import stateful_pods
 from minik8s.control.controllers.workloads.revision_history import RevisionHistory, WorkloadRevisions
 from minik8s.control.controllers.workloads.stateful_claims import StatefulClaims
@@ -85,7 +87,8 @@ class StatefulSetController:
         self._context = context
         self._statefulsets = context.informer(STATEFULSETS)
         self._pods = context.informer(PODS)
-        self._pods.add_index("namespace", lambda pod: [pod.metadata.namespace])
+        self._owners = OwnerIndex(self._statefulsets, self._pods)
+        self._pacing = Pacing(context.clock, pause_per_object_s=100e-6)
         self._control = PodControl(context, STATEFULSETS, component="statefulset-controller", wording=_wording)
         self._claims = StatefulClaims(context, self._control)
         self._history = RevisionHistory(context, STATEFULSETS, label="controller.kubernetes.io/hash")
@@ -93,7 +96,7 @@ class StatefulSetController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(STATEFULSETS, lambda statefulset: [key_of(statefulset)]),
-            Watch(PODS, self._keys_of_pod),
+            Watch(PODS, self._owners.keys),
             Watch(PERSISTENTVOLUMECLAIMS, self._keys_of_claim),
             self._history.watch(),
         )
@@ -102,11 +105,14 @@ class StatefulSetController:
         statefulset = self._statefulsets.get(key)
         if statefulset is None:
             self._control.forget(key)
+            self._pacing.forget(key)
             return None
         assert statefulset.metadata is not None
         if statefulset.metadata.deletionTimestamp is not None:
             return None
-        candidates = self._pods.by_index("namespace", statefulset.metadata.namespace or "")
+        if left_s := self._pacing.left_s(key):
+            return left_s
+        candidates = self._owners.candidates(statefulset)
         if await self._control.repeat_deletions(statefulset, candidates, writes):
             return None  # the changed pods trigger another reconcile
         history = await self._history.keep(statefulset, writes)
@@ -122,6 +128,7 @@ class StatefulSetController:
         await self._act(statefulset, decided, revisions, writes)
         live = {revision_of(pod) for pod in candidates} | {current, update}
         await self._history.trim(statefulset, history, live, writes, keeps_live=True)
+        self._pacing.pause(key, len(candidates))
         return decided.again_s
 
     async def _act(self, statefulset: StatefulSet, decided: Plan, revisions: Mapping[str, Any], writes: Writes) -> None:
@@ -157,12 +164,6 @@ class StatefulSetController:
         # A delayed write must fail if the object has changed: it would restore an old currentRevision.
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
         await writes.patch(STATEFULSETS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
-
-    def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        key = controller_key(pod, STATEFULSETS)
-        if key:
-            return [key]
-        return matching_keys(pod, self._statefulsets.items.values()) if controller_of(pod) is None else ()
 
     def _keys_of_claim(self, one: PersistentVolumeClaim) -> Iterable[str]:
         for key, statefulset in self._statefulsets.items.items():

@@ -6,16 +6,19 @@ that have a controller or a Service are spread by upstream's default constraints
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Mapping, Sequence
+from functools import reduce
+from operator import add
 from typing import Any
 
 import msgspec
 
 from minik8s.api.node_selectors import wants
-from minik8s.api.selectors import ParsedLabelSelector
+from minik8s.api.selectors import ParsedLabelSelector, from_label_selector
 from minik8s.control.scheduler.affinity import with_own_labels
 from minik8s.control.scheduler.config.plugin_args import PodTopologySpreadArgs
 from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption
+from minik8s.control.scheduler.domain_counts import DomainCounts
 from minik8s.control.scheduler.plugins import tainttoleration
 from minik8s.control.scheduler.pod_counts import Hosts
 from minik8s.control.scheduler.pod_info import HERE, PodInfo
@@ -60,6 +63,40 @@ class Defaults(msgspec.Struct, frozen=True):
 SYSTEM = Defaults()
 
 
+class _Similar(msgspec.Struct, frozen=True):
+    """The pods that a constraint counts: those of a controller, or those that a selector matches in a namespace.
+
+    Pods that are being deleted do not count. As upstream, an empty selector matches no pod.
+    """
+
+    owner: str = ""
+    namespace: str = ""
+    selector: ParsedLabelSelector | None = None
+
+    def selects(self, info: PodInfo) -> bool:
+        """Whether a pod counts."""
+        if self.owner:
+            return info.owner == self.owner and info.presence == HERE
+        return info.namespace == self.namespace and self._matches(info.presence, info.labels)
+
+    def hosts(self, snapshot: Snapshot) -> Hosts:
+        """Returns the number of these pods by node."""
+        if self.owner:
+            return snapshot.census.siblings.get(self.owner, {})
+        return snapshot.domains.get(self, lambda: DomainCounts(self.selects, _name, self._count_hosts(snapshot)))
+
+    def _count_hosts(self, snapshot: Snapshot) -> Hosts:
+        hosts: Hosts = {}
+        for group in snapshot.census.groups([self.namespace]):
+            if self._matches(group.presence, group.labels):
+                for name, count in group.hosts.items():
+                    hosts[name] = hosts.get(name, 0) + count
+        return hosts
+
+    def _matches(self, presence: str, labels: Mapping[str, str]) -> bool:
+        return presence == HERE and self.selector is not None and bool(self.selector) and self.selector.matches(labels)
+
+
 def defaults_of(args: PodTopologySpreadArgs) -> Defaults:
     """Returns the default constraints of a profile."""
     if args.defaultingType == "System":
@@ -84,13 +121,10 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: Defaults = SYSTE
     constraints = _that_must_hold(info, snapshot, defaults)
     if not constraints:
         return None
-    keys = [constraint.topology_key for constraint, _, _ in constraints]
-    nodes = snapshot.nodes()
-    if len(keys) > 1:  # with a single key, `_count` leaves out nodes without the label
-        nodes = [node for node in nodes if all(key in node.labels for key in keys)]
+    keys = tuple(constraint.topology_key for constraint, _, _ in constraints)
     rules = []
-    for constraint, hosts, is_counted in constraints:
-        counts = _count(constraint, info, nodes, hosts)
+    for constraint, similar, is_counted in constraints:
+        counts = _count(constraint, info, snapshot, similar, keys, with_empty=True)
         least = min(counts.values()) if len(counts) >= constraint.min_domains else 0
         rules.append((constraint.topology_key, counts, least + constraint.max_skew - is_counted))
 
@@ -126,9 +160,7 @@ def weighted_pod_counts(
     None for a node without the topology label; None instead of the list if no constraint applies.
     """
     if _has_constraints(info):
-        constraints = [
-            (constraint, _hosts(constraint, info, snapshot)) for constraint in _constraints(info, "ScheduleAnyway")
-        ]
+        constraints = [(constraint, _selected(constraint, info)) for constraint in _constraints(info, "ScheduleAnyway")]
         must_have = True
     else:
         siblings = _siblings(info, snapshot) if defaults.preferred else None
@@ -136,40 +168,40 @@ def weighted_pod_counts(
         must_have = not defaults.spans_all
     if not constraints:
         return None
-    keys = [constraint.topology_key for constraint, _ in constraints] if must_have else []
+    keys = tuple(constraint.topology_key for constraint, _ in constraints) if must_have else ()
     compared = [node for node in nodes if all(key in node.labels for key in keys)] if keys else nodes
     columns = []
-    for constraint, hosts in constraints:
+    for constraint, similar in constraints:
         # As upstream: the weight keeps a few large domains from outweighing many small ones.
         floor, key = constraint.max_skew - 1, constraint.topology_key
         if key == _HOSTNAME:  # Each node is a domain of its own, whatever its affinity and taints.
-            weight = math.log(len(compared) + 2)
+            weight, hosts = math.log(len(compared) + 2), similar.hosts(snapshot)
             here = [hosts.get(node.name, 0) * weight + floor if key in node.labels else 0 for node in compared]
             columns.append(here)
             continue
-        homes = [node for node in map(snapshot.node, hosts) if all(key in node.labels for key in keys)]
         values = [node.labels.get(key) for node in compared]
-        weight = math.log(len(set(values)) + 2)
-        crowds = {value: count * weight + floor for value, count in _count(constraint, info, homes, hosts).items()}
-        columns.append([0 if value is None else crowds.get(value, floor) for value in values])
-    sums = [math.floor(sum(row) + 0.5) for row in zip(*columns, strict=True)]
+        domains, counts = set(values), _count(constraint, info, snapshot, similar, keys, with_empty=False)
+        weight = math.log(len(domains) + 2)
+        crowds = {value: 0 if value is None else counts.get(value, 0) * weight + floor for value in domains}
+        columns.append(list(map(crowds.__getitem__, values)))
+    sums = [int(total + 0.5) for total in reduce(lambda left, right: list(map(add, left, right)), columns)]
     if len(compared) == len(nodes):
         return sums
     sum_by_node = {node.name: total for node, total in zip(compared, sums, strict=True)}
     return [sum_by_node.get(node.name) for node in nodes]
 
 
-def _that_must_hold(info: PodInfo, snapshot: Snapshot, defaults: Defaults) -> list[tuple[Constraint, Hosts, bool]]:
+def _that_must_hold(info: PodInfo, snapshot: Snapshot, defaults: Defaults) -> list[tuple[Constraint, _Similar, bool]]:
     """Returns the pod's DoNotSchedule constraints or the default ones.
 
-    Each comes with the pods that it counts by node, and whether it counts the new pod itself.
+    Each comes with the pods that it counts, and whether it counts the new pod itself.
     """
     if _has_constraints(info):
         own = _constraints(info, "DoNotSchedule")
         return [
             (
                 constraint,
-                _hosts(constraint, info, snapshot),
+                _selected(constraint, info),
                 constraint.selector is not None and constraint.selector.matches(info.labels),
             )
             for constraint in own
@@ -182,26 +214,18 @@ def _has_constraints(info: PodInfo) -> bool:
     return bool(info.pod.spec and info.pod.spec.topologySpreadConstraints)
 
 
-def _siblings(info: PodInfo, snapshot: Snapshot) -> Hosts | None:
-    """Returns the pods of the same controller or Services by node; None if the pod has neither."""
-    return snapshot.census.siblings.get(info.owner, {}) if info.owner else _served_alike(info, snapshot)
+def _siblings(info: PodInfo, snapshot: Snapshot) -> _Similar | None:
+    """Returns the pods of the same controller, or those that match the selectors of all Services of this pod.
 
-
-def _served_alike(info: PodInfo, snapshot: Snapshot) -> Hosts | None:
-    """Returns the pods that match the selectors of all Services of this pod, by node; None if it has no Service."""
-    services = snapshot.services.get(info.namespace, {}).values()
-    selectors: dict[str, str] = {}
-    for selector in services:
+    None if the pod has neither.
+    """
+    if info.owner:
+        return _Similar(owner=info.owner)
+    labels: dict[str, str] = {}
+    for selector in snapshot.services.get(info.namespace, {}).values():
         if selector.items() <= info.labels.items():
-            selectors |= selector
-    if not selectors:
-        return None
-    hosts: Hosts = {}
-    for group in snapshot.census.groups([info.namespace]):
-        if group.presence == HERE and selectors.items() <= group.labels.items():
-            for name, count in group.hosts.items():
-                hosts[name] = hosts.get(name, 0) + count
-    return hosts
+            labels |= selector
+    return _Similar("", info.namespace, from_label_selector({"matchLabels": labels})) if labels else None
 
 
 def _constraints(info: PodInfo, when_unsatisfiable: str) -> list[Constraint]:
@@ -224,24 +248,41 @@ def _constraint(info: PodInfo, constraint: Any) -> Constraint:
     )
 
 
-def _hosts(constraint: Constraint, info: PodInfo, snapshot: Snapshot) -> Hosts:
-    """Returns the pods that a constraint counts by node: those of its namespace that are not being deleted."""
-    hosts: Hosts = {}
-    if not constraint.selector:
-        return hosts  # As upstream: an empty selector matches no pod, either.
-    for group in snapshot.census.groups([info.namespace]):
-        if group.presence == HERE and constraint.selector.matches(group.labels):
-            for name, count in group.hosts.items():
-                hosts[name] = hosts.get(name, 0) + count
-    return hosts
+def _selected(constraint: Constraint, info: PodInfo) -> _Similar:
+    return _Similar("", info.namespace, constraint.selector)
 
 
-def _count(constraint: Constraint, info: PodInfo, nodes: Iterable[NodeInfo], hosts: Hosts) -> dict[str, int]:
-    """Returns the number of pods by label value, including domains without pods."""
-    counts: dict[str, int] = {}
+def _count(
+    constraint: Constraint,
+    info: PodInfo,
+    snapshot: Snapshot,
+    similar: _Similar,
+    keys: tuple[str, ...],
+    *,
+    with_empty: bool,
+) -> dict[str, int]:
+    """Returns the number of similar pods by label value, on the nodes that have all `keys`.
+
+    `with_empty`: all domains without pods are included.
+    """
     key, is_choosy = constraint.topology_key, constraint.is_choosy(info)
-    for node in nodes:
-        value = node.labels.get(key)
-        if value is not None and not (is_choosy and not constraint.includes(info, node)):
-            counts[value] = counts.get(value, 0) + hosts.get(node.name, 0)
-    return counts
+
+    def domain(node: NodeInfo) -> str | None:
+        labels = node.labels
+        if key not in labels or (keys and not all(map(labels.__contains__, keys))):
+            return None
+        return None if is_choosy and not constraint.includes(info, node) else labels[key]
+
+    def count() -> DomainCounts[NodeInfo]:
+        counts: dict[str, int] = {}
+        hosts = similar.hosts(snapshot)
+        for node in snapshot.nodes() if with_empty else [snapshot.node(name) for name in hosts if hosts[name]]:
+            if (value := domain(node)) is not None:
+                counts[value] = counts.get(value, 0) + hosts.get(node.name, 0)
+        return DomainCounts(similar.selects, domain, counts)
+
+    return snapshot.domains.get((similar, constraint, keys, is_choosy and info.shape(), with_empty), count)
+
+
+def _name(node: NodeInfo) -> str:
+    return node.name

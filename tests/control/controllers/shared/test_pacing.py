@@ -1,0 +1,15 @@
+"""A key that has many objects pauses in proportion to their number."""
+
+import pytest
+
+from minik8s.control.controllers.shared.pacing import FEW, Pacing
+from tests.clocks import HandClock
+
+
+@pytest.mark.parametrize(("objects", "pause_s"), [(FEW, 0), (FEW + 1, 0.5), (10_000, 10)])
+def test_the_pause_grows_with_the_objects_and_concerns_one_key(objects, pause_s):
+    pacing = Pacing(HandClock(), pause_per_object_s=0.001, pause_min_s=0.5)
+    pacing.pause("large", objects)
+    assert (pacing.left_s("large"), pacing.left_s("other")) == (pytest.approx(pause_s), 0)
+    pacing.forget("large")
+    assert pacing.left_s("large") == 0
