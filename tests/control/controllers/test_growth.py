@@ -58,6 +58,7 @@ def test_new_workloads_do_not_look_at_other_pods_of_their_namespace():
 
         return run(calls_for(prepare, change))
 
+    calls_beside(1)  # The first run creates decoders.
     assert calls_beside(300) < 1.05 * calls_beside(1)
 
 
@@ -70,6 +71,7 @@ def test_a_new_pod_is_not_compared_with_all_selectors_of_its_namespace(resource)
 
         return run(calls_for(prepare, lambda api, pods: pods.create(meta("web"))))
 
+    calls_beside(1)  # The first run creates decoders.
     assert calls_beside(60) < 1.05 * calls_beside(1)
 
 
@@ -84,4 +86,5 @@ def test_a_replicaset_replaces_a_pod_without_looking_at_the_others():
 
         return run(calls_for(prepare, change))
 
+    calls_among(3)  # The first run creates decoders.
     assert calls_among(300) < 1.2 * calls_among(3)
