@@ -16,6 +16,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.node.proxy import conntrack
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.kernelspace import BACKENDS, KernelProxy
+from minik8s.node.proxy.nft_changes import NftChanges
 from minik8s.node.proxy.node_liveness import NodeLiveness
 from minik8s.node.proxy.rules import Frontend, FrontendRule, Rules
 from minik8s.node.proxy.userspace import UserspaceProxy
@@ -41,6 +42,10 @@ class Kernel(Networks):
     def load(self, old: Any, rules: Rules) -> Any:
         """Have it follow these; gives them as the next call's `old`."""
         words: Any = BACKENDS[self.mode]
+        if self.mode == "nftables":
+            changes = old or NftChanges(PODS)
+            self.run(*words.LOAD, stdin=changes.script(rules))
+            return changes
         new = words.render(rules, PODS)
         script = words.script(old, new, self.run(*words.SHOW) if words.SHOW else "")
         self.run(*words.LOAD, stdin=script)

@@ -15,6 +15,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.program import run
 from minik8s.kit.process.run import StartError
 from minik8s.node.proxy import conntrack, iptables, nft
+from minik8s.node.proxy.nft_changes import NftChanges
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules
 from minik8s.node.proxy.userspace import UserspaceProxy
 
@@ -40,6 +41,7 @@ class KernelProxy:
         self._waiting_since_s: float | None = None
         self._is_impatient = False
         self._changed = asyncio.Event()
+        self._forget_loaded()
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules to load. If they change again soon, intermediate ones may be skipped."""
@@ -71,7 +73,7 @@ class KernelProxy:
             await self._follow()
 
     async def _follow(self) -> None:
-        words, loaded = self._words, None
+        words, is_loaded = self._words, False
         flows: Rules = {}
         is_alone = is_impatient = False
         while True:
@@ -80,18 +82,17 @@ class KernelProxy:
             assert self._desired is not None, "apply sets both"
             rules, begun_s = self._desired, asyncio.get_running_loop().time()
             is_impatient, self._is_impatient = is_impatient or self._is_impatient, False
-            ruleset = words.render(rules, self._cluster_cidr)
-            if ruleset != loaded:
-                _, shown = await run(*words.SHOW) if words.SHOW else (0, "")
-                code, output = await run(*words.LOAD, stdin=words.script(loaded, ruleset, shown))
+            if script := await self._script(rules):
+                code, output = await run(*words.LOAD, stdin=script)
                 if code != 0:
                     log.error("the kernel rejected the rules; loading all of them again", error=output[:2000])
                     self._changed.set()
-                    if loaded is None:
+                    if not is_loaded:
                         await sleep(RETRY_S)
-                    loaded = None
+                    is_loaded = False
+                    self._forget_loaded()
                     continue
-                loaded = ruleset
+                is_loaded = True
                 if not is_alone:
                     await _clean([backend for backend in BACKENDS.values() if backend != words])
                     _set_timeouts()
@@ -104,6 +105,21 @@ class KernelProxy:
             if is_impatient:
                 await self._forget_flows(rules, "TCP")
                 is_impatient = False
+
+    def _forget_loaded(self) -> None:
+        """Makes the next script replace all rules."""
+        self._nft_changes = NftChanges(self._cluster_cidr)
+        self._iptables_rules: iptables.IptablesRuleset | None = None
+
+    async def _script(self, rules: Rules) -> str:
+        """Returns the script that changes the rules of the previous one to these; "" if they are the same."""
+        if self._words is nft:
+            return self._nft_changes.script(rules)
+        old, self._iptables_rules = self._iptables_rules, iptables.render(rules, self._cluster_cidr)
+        if old == self._iptables_rules:
+            return ""
+        _, shown = await run(*iptables.SHOW)
+        return iptables.script(old, self._iptables_rules, shown)
 
     async def _forget_flows(self, rules: Rules, protocol: str) -> None:
         if not shutil.which("conntrack"):

@@ -8,6 +8,7 @@ clients, unless the policy is Local. There are separate rules for IPv4 and IPv6.
 
 import enum
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from ipaddress import ip_address
 
 import msgspec
@@ -76,6 +77,7 @@ def _of_version(endpoints: Sequence[ServiceEndpoint], version: int) -> tuple[Ser
     return tuple(endpoint for endpoint in endpoints if version_of(endpoint.ip) == version)
 
 
+@lru_cache(maxsize=65_536)
 def version_of(text: str) -> int:
     """Returns the IP version of an address, 4 or 6; 0 if the text is no address."""
     try:

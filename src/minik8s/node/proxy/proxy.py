@@ -3,7 +3,7 @@
 import asyncio
 import random
 from asyncio import sleep
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
@@ -12,8 +12,9 @@ import msgspec
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry, Histogram
 
-from minik8s.api.core_v1 import NODES, SERVICES, Service
-from minik8s.api.discovery_v1 import ENDPOINTSLICES
+from minik8s.api.core_v1 import NODES, SERVICES, Node, Service
+from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.client.events import WARNING, EventRecorder
 from minik8s.client.informer import Informer
@@ -22,6 +23,7 @@ from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.kit.time.clock import Clock
+from minik8s.node.proxy.endpoints import SERVICE_NAME
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.node_liveness import NodeLiveness
@@ -34,6 +36,10 @@ log = get_logger(__name__)
 
 _OURS = "!service.kubernetes.io/service-proxy-name,!service.kubernetes.io/headless"
 """Services and EndpointSlices with one of these labels are not for this proxy."""
+
+_PAUSE_PER_NODE_S = 200e-6
+_PAUSE_PER_RULE_S = 20e-6
+_PAUSE_MAX_S = 1.0  # as upstream's minSyncPeriod
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -84,6 +90,9 @@ class Proxy:
         self._returning: frozenset[str] = frozenset()
         self._host = HostNodes()
         self._renderer = Renderer()
+        self._slices.add_index("service", _service_keys)
+        self._changed_services: dict[str, None] | None = None  # keys since the last sync; None: all
+        self._have_nodes_changed = True
         self._dirty = asyncio.Event()
         self._syncs = Histogram(
             "kubeproxy_sync_proxy_rules_duration_seconds", "Time to render and apply all rules.", registry=self.registry
@@ -107,8 +116,8 @@ class Proxy:
 
     async def run(self) -> None:
         """Serves until cancelled."""
-        self._services.add_handler(self._changed)
-        self._slices.add_handler(self._changed)
+        self._services.add_handler(self._service_changed)
+        self._slices.add_handler(self._slice_changed)
         self._nodes.add_handler(self._node_changed)
         if self._config.forwards:
             self._backend.apply(self._config.forwards)
@@ -119,17 +128,33 @@ class Proxy:
             # With incomplete data endpoints would be missing, and connections refused.
             for informer in self._informers:
                 await informer.synced.wait()
-            self._node_changed()
             while True:
-                self._sync()
+                pause_s = self._sync()
+                if pause_s > self._config.batch_s:
+                    await sleep(pause_s)
                 await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _changed(self, type_: str, old: Any, new: Any) -> None:
+    def _service_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._note_changed([key_of(new)])
+
+    def _slice_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._note_changed([*_service_keys(new), *(_service_keys(old) if old else ())])
+
+    def _note_changed(self, services: Iterable[str]) -> None:
+        if self._changed_services is not None:
+            self._changed_services |= dict.fromkeys(services)
         self._dirty.set()
 
-    def _node_changed(self, *_: Any) -> None:
-        """Updates the data about nodes. Most changes of Nodes do not matter here, and they are frequent."""
+    def _node_changed(self, type_: str, old: Any, new: Any) -> None:
+        """Most changes of Nodes do not matter here, and they are frequent."""
+        if type_ != "MODIFIED" or _host_parts(old) != _host_parts(new):
+            self._have_nodes_changed = True
+            self._dirty.set()
+
+    def _update_host(self) -> None:
+        """Updates the data about nodes."""
+        self._have_nodes_changed = False
         nodes, config = self._nodes.items.values(), self._config
         if config.node:
             host = node_host(nodes, config.node)
@@ -144,18 +169,22 @@ class Proxy:
             )
             host = replace(host, silent=silent, returning=returning)
         if host != self._host:
-            self._host = host
-            self._dirty.set()
+            self._host, self._changed_services = host, None
 
     def _on_liveness_changed(self, silent: frozenset[str], returning: frozenset[str]) -> None:
         log.info("nodes that do not respond have changed", silent=sorted(silent), returning=sorted(returning))
         self._silent, self._returning = silent, returning
-        self._node_changed()
+        self._have_nodes_changed = True
+        self._dirty.set()
 
-    def _sync(self) -> None:
+    def _sync(self) -> float:
+        """Applies the current rules. Returns the pause until the next call, in proportion to the work."""
         self._dirty.clear()
+        nodes = len(self._nodes.items) if self._have_nodes_changed else 0
+        if self._have_nodes_changed:
+            self._update_host()
         with self._syncs.time():
-            rules = self._renderer.render(self._services.items.values(), self._slices.items.values(), self._host)
+            rules = self._render()
             if not self._kernel:
                 # This machine has addresses for Services on its IPv4 loopback alone.
                 rules = {frontend: rule for frontend, rule in rules.items() if ":" not in frontend.ip}
@@ -164,9 +193,27 @@ class Proxy:
             self._backend.apply(rules | self._config.forwards)
         if self._kernel and (self._host.silent or self._host.returning):
             self._kernel.reroute_unanswered()
+        return min(nodes * _PAUSE_PER_NODE_S + len(rules) * _PAUSE_PER_RULE_S, _PAUSE_MAX_S)
+
+    def _render(self) -> Rules:
+        keys, self._changed_services = self._changed_services, {}
+        if keys is None:
+            return self._renderer.render(self._services.items.values(), self._slices.items.values(), self._host)
+        changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
+        return self._renderer.update(changed, self._host)
 
     def _trouble(self, frontend: Frontend, rule: FrontendRule, why: str) -> None:
         """Emits an event for a Service that cannot be served."""
         if service := self._services.get(rule.service.partition(":")[0]):
             about = Service(apiVersion="v1", kind="Service", metadata=service.metadata)
             self._events.event(about, WARNING, "FailedToServe", f"{frontend}: {why}")
+
+
+def _service_keys(endpoint_slice: EndpointSlice) -> list[str]:
+    name = (endpoint_slice.metadata.labels or {}).get(SERVICE_NAME)
+    return [f"{endpoint_slice.metadata.namespace}/{name}"] if name else []
+
+
+def _host_parts(node: Node) -> tuple[Any, ...]:
+    """Returns the parts of a Node that rules depend on."""
+    return node.metadata.labels, node.status and (node.status.addresses, node.status.daemonEndpoints)

@@ -4,7 +4,7 @@ The table contains everything that a backend needs, in user space or in the kern
 """
 
 import operator
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 import msgspec
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
+from minik8s.api.meta_v1 import split_key
 from minik8s.kit.net.canonical_address import canonical_address
 from minik8s.node.proxy.endpoints import (
     ServiceEndpoint,
@@ -83,6 +84,23 @@ class Renderer:
                 own = dict(_service_rules(service, slices_of.get(key, ()), host))
             self._rendered[key] = (made_of, own)
             rules |= own
+        return rules
+
+    def update(self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: HostNodes) -> Rules:
+        """Returns the rules of all Services, of which only some have changed since the last call.
+
+        `changed` has their keys, each with the Service and its slices. None: it is gone.
+        """
+        for name, (service, slices) in changed.items():
+            key = split_key(name)
+            if service is None:
+                self._rendered.pop(key, None)
+            else:
+                own = slices_by_service(slices).get(key, ())
+                self._rendered[key] = ((service, host, *own), dict(_service_rules(service, own, host)))
+        rules: Rules = {}
+        for _, own_rules in self._rendered.values():
+            rules |= own_rules
         return rules
 
 

@@ -64,11 +64,12 @@ class UserspaceProxy:
     def apply(self, rules: Rules) -> None:
         """Sets the rules. New endpoints are used at once; new frontends are opened by `run`."""
         # Frontends without endpoints are closed, so that clients are refused at once, as by upstream's REJECT rule.
+        before = self._desired
         self._desired = {
             frontend: rule for frontend, rule in rules.items() if rule.endpoints or frontend.protocol == HEALTH
         }
         for frontend, server in self._servers.items():
-            if rule := rules.get(frontend):
+            if (rule := rules.get(frontend)) and rule is not before.get(frontend):
                 server.update(rule)
         self._changed.set()
 
