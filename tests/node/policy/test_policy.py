@@ -175,6 +175,28 @@ def test_policies_have_a_table_for_each_ip_family():
     assert "10." not in ipv6
 
 
+@pytest.mark.parametrize(
+    ("spec", "peers"),
+    [
+        ({"ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "web"}}}]}]}, {"a/web"}),
+        ({"ingress": [{"from": [{"namespaceSelector": {"matchLabels": {"team": "b"}}}]}]}, {"b/web", "b/db"}),
+        (
+            {"egress": [{"to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "db"}}}]}]},
+            {"a/db", "b/db"},
+        ),
+        ({"egress": [{"ports": [{"port": "http"}]}]}, {"a/web", "a/db", "b/web", "b/db"}),
+        ({"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]}, set()),
+        ({"podSelector": {"matchLabels": {"app": "elsewhere"}}, "ingress": [{"from": [{"podSelector": {}}]}]}, set()),
+    ],
+    ids=["pods", "namespaces", "both", "named port", "block", "policy of other nodes"],
+)
+def test_only_peers_of_the_rendered_rules_need_new_rules(spec, peers):
+    cluster = PolicyPeers([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
+    render(cluster, [policy(**spec)], "n", "")
+    new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
+    assert {name for name, each in new.items() if cluster.is_peer(each)} == peers
+
+
 def test_pods_of_other_nodes_are_left_to_those():
     assert OUTSIDE not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")
     assert "drop" not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")

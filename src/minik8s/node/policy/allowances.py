@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import LabelSelector
 from minik8s.api.networking_v1 import NetworkPolicy
-from minik8s.api.selectors import from_label_selector
+from minik8s.api.selectors import ParsedLabelSelector, from_label_selector
 
 Labels = Mapping[str, str]
 Network = IPv4Network | IPv6Network
@@ -44,6 +44,10 @@ class PolicyPeers:
         self._namespaces = namespaces
         # Selector and namespaces as JSON → pods. Many policies have the same selectors.
         self._matching: dict[bytes, list[Pod]] = {}
+        # The peers that `allowances` has resolved: a namespace or its selector → selectors of pods.
+        self._resolved: dict[str | ParsedLabelSelector, set[ParsedLabelSelector]] = defaultdict(set)
+        self._namespace_selectors: set[ParsedLabelSelector] = set()
+        self._networks: dict[bytes, tuple[list[Pod], tuple[str, ...]]] = {}  # namespace and peers as JSON → result
 
     def selected(self, policy: NetworkPolicy) -> list[Pod]:
         """The pods to which a policy applies."""
@@ -56,12 +60,34 @@ class PolicyPeers:
         is_ingress = direction == "Ingress"
         for rule in (policy.spec.ingress if is_ingress else policy.spec.egress) or ():
             peer_rules = rule.from_ if is_ingress else rule.to
-            pods, networks = self._peers(policy.metadata.namespace or "", peer_rules or ())
-            networks += [ip_network(address) for pod in pods for address in addresses_of(pod)]
-            peers = _collapsed(networks) if peer_rules else None
+            pods, networks = self._resolve(policy.metadata.namespace or "", peer_rules or ())
+            peers = networks if peer_rules else None
+            if not (is_ingress or peer_rules) and any(isinstance(port.port, str) for port in rule.ports or ()):
+                self._note_peer(ParsedLabelSelector(), ParsedLabelSelector())  # Any pod can have a port of that name.
             servers = self.selected(policy) if is_ingress else pods if peer_rules else self._pods
             if peers != ():
                 yield from _by_port(peers, rule.ports or (), servers)
+
+    def is_peer(self, pod: Pod) -> bool:
+        """Whether a pod, which may be a new one, belongs to the peers of the allowances that were yielded so far."""
+        namespace, labels = _namespace(pod), pod.metadata.labels or {}
+        namespace_labels = self._namespaces.get(namespace) or {}
+        places = [namespace, *(each for each in self._namespace_selectors if each.matches(namespace_labels))]
+        return any(selector.matches(labels) for place in places for selector in self._resolved.get(place, ()))
+
+    def _note_peer(self, place: str | ParsedLabelSelector, pods: ParsedLabelSelector) -> None:
+        self._resolved[place].add(pods)
+        if not isinstance(place, str):
+            self._namespace_selectors.add(place)
+
+    def _resolve(self, own_namespace: str, peers: Sequence[Any]) -> tuple[list[Pod], tuple[str, ...]]:
+        """Returns the selected pods, and the networks with their addresses."""
+        key = msgspec.json.encode((own_namespace, peers))
+        if key not in self._networks:
+            pods, networks = self._peers(own_namespace, peers)
+            networks += [ip_network(address) for pod in pods for address in addresses_of(pod)]
+            self._networks[key] = pods, _collapsed(networks)
+        return self._networks[key]
 
     def _peers(self, own_namespace: str, peers: Sequence[Any]) -> tuple[list[Pod], list[Network]]:
         """Returns the selected pods, without duplicates, and the networks."""
@@ -74,6 +100,8 @@ class PolicyPeers:
 
     def _pods_of(self, peer: Any, own_namespace: str) -> list[Pod]:
         """The pods that a peer of a rule selects."""
+        namespaces, pods = from_label_selector(peer.namespaceSelector), from_label_selector(peer.podSelector)
+        self._note_peer(own_namespace if namespaces is None else namespaces, pods or ParsedLabelSelector())
         if peer.namespaceSelector is None:
             return self._selected(peer.podSelector, [own_namespace])
         return self._selected(peer.podSelector, self._namespaces_of(peer.namespaceSelector))

@@ -10,9 +10,10 @@ from typing import Any
 import msgspec
 from prometheus_client import CollectorRegistry, Histogram
 
-from minik8s.api.core_v1 import NAMESPACES, PODS, Pod
+from minik8s.api.core_v1 import NAMESPACES, Pod
 from minik8s.api.networking_v1 import NETWORKPOLICIES
 from minik8s.client.client import Client
+from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
@@ -46,9 +47,11 @@ class PolicyAgent:
         self.registry = CollectorRegistry()
         self._config = config
         self._policies = Informer(client, NETWORKPOLICIES, clock=clock, rng=rng)
-        self._pods = Informer(client, PODS, clock=clock, rng=rng)
+        self._pods: Informer[Any] = Informer(client, COMPACT_PODS, clock=clock, rng=rng)
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._informers = (self._policies, self._pods, self._namespaces)
+        self._policies.add_index("namespace", lambda policy: [policy.metadata.namespace])
+        self._peers = PolicyPeers((), {})  # of the last rules
         self._dirty = asyncio.Event()
         self._loaded = ""
         self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load all rules.", registry=self.registry)
@@ -76,16 +79,25 @@ class PolicyAgent:
         self._dirty.set()
 
     def _pod_changed(self, type_: str, old: Any, new: Any) -> None:
-        """Ignores changes that rules do not depend on, as most changes of a status."""
-        if type_ != "MODIFIED" or _rule_parts(old) != _rule_parts(new):
+        """Ignores changes that rules do not depend on: most changes of a status, and all of most pods."""
+        if type_ == "MODIFIED" and _rule_parts(old) == _rule_parts(new):
+            return
+        if self._can_be_in_rules(new) or (old is not None and self._can_be_in_rules(old)):
             self._dirty.set()
+
+    def _can_be_in_rules(self, pod: Pod) -> bool:
+        if not addresses_of(pod):
+            return False
+        if pod.spec.nodeName == self._config.node and self._policies.store.indexed("namespace", pod.metadata.namespace):
+            return True
+        return self._peers.is_peer(pod)
 
     async def _sync(self) -> None:
         labels = {
             name: (namespace.metadata and namespace.metadata.labels) or {}
             for name, namespace in self._namespaces.items.items()
         }
-        cluster = PolicyPeers(self._pods.items.values(), labels)
+        cluster = self._peers = PolicyPeers(self._pods.items.values(), labels)
         config = self._config
         policies = self._policies.items.values()
         script = render(cluster, policies, config.node, config.dns_ip, has_ipv6=config.has_ipv6)
