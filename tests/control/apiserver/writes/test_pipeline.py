@@ -1,11 +1,13 @@
 """The write path: what the server sets, keeps, refuses, repeats and leaves alone."""
 
+import asyncio
 import json
 import sys
 
 import msgspec
 import pytest
 
+from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH
 from minik8s.control.apiserver.request.users import User
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -238,6 +240,31 @@ async def test_a_collection_is_deleted_by_selector():
         await client.call("deletecollection", "configmaps", labelSelector="x=1")
         left = await client.call("list", "configmaps")
         assert [item["metadata"]["name"] for item in left["items"]] == ["b"]
+
+
+@scenario
+async def test_a_collection_is_deleted_with_concurrent_writes_that_end_at_an_error():
+    async with local_api() as api:
+        client, delete, running, most = Client(api), api.pipeline.delete, set(), []
+
+        async def counted(call):
+            if call.request.name == "c20":
+                raise StatusError("Forbidden", "refused by a test")
+            running.add(call.request.name)
+            most.append(len(running))
+            try:
+                await asyncio.sleep(0)
+                return await delete(call)
+            finally:
+                running.remove(call.request.name)
+
+        for number in range(60):
+            await client.create("configmaps", {"metadata": {"name": f"c{number:02}"}})
+        api.pipeline.delete = counted
+        assert (await refused(client.call("deletecollection", "configmaps"))).message == "refused by a test"
+        left = [item["metadata"]["name"] for item in (await client.call("list", "configmaps"))["items"]]
+        assert left == [f"c{number:02}" for number in range(20, 60)]
+        assert max(most) > 1
 
 
 @scenario
