@@ -3,7 +3,7 @@
 The component runs in this process, over an API that only stores what it gets. Its pods become ready at `--rate` pods
 per second of a virtual clock, so that pauses and timers take effect as in a cluster, but nobody waits for them.
 
-    python -m tests.bench.large_deployment [--sizes 100x1000,1000x10000] [--only controllers] [--with service,quota]
+    scripts/bench large_deployment [--sizes 100x1000,1000x10000] [--only controllers] [--with service,quota]
 """
 
 import argparse

@@ -97,7 +97,7 @@ class NamespaceController:
         pods = (await self._client.list(COMPACT_PODS, namespace=namespace)).items
         if pods:
             left = NamespaceContent()
-            await self._delete(PODS, namespace, left, may_take_time=age_s < grace_s(pods))
+            await self._delete(COMPACT_PODS, namespace, left, may_take_time=age_s < grace_s(pods))
             if left.objects or left.failures:
                 # As upstream: the other kinds are counted once the pods are gone.
                 return NamespaceContent(

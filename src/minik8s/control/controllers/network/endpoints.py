@@ -24,7 +24,7 @@ from minik8s.control.controllers.network.service_selectors import (
 )
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.pacing import Pacing, computed
 from minik8s.control.controllers.shared.selection import LabelIndex
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
@@ -126,7 +126,7 @@ class EndpointsController:
         if left_s := self._pacing.left_s(key):
             return left_s
         pods = selected_pods(self._pods, service)
-        await _write(service, endpoints, subsets_of(service, pods), writes)
+        await _write(service, endpoints, await computed(len(pods), partial(subsets_of, service, pods)), writes)
         self._pacing.pause(key, len(pods))
         return None
 

@@ -6,7 +6,7 @@ existing slice.
 """
 
 import hashlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -26,10 +26,11 @@ from minik8s.control.controllers.network.service_selectors import (
     keys_of_services,
     selected_pods,
 )
+from minik8s.control.controllers.network.settled_slices import SettledSlices
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.pacing import Pacing, computed
 from minik8s.control.controllers.shared.selection import LabelIndex
 
 SERVICE_NAME = "kubernetes.io/service-name"
@@ -40,6 +41,7 @@ ENDPOINTS_MAX = 100
 
 _COMPONENT = "endpoint-slice-controller"
 _NODE_S = 1.0  # until a pod whose node is unknown is checked again
+_SETTLED_PER_COMPARED = 20  # so many pods of settled slices take as long as one that is compared
 
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
@@ -71,18 +73,21 @@ def plan(
     slices: Sequence[EndpointSlice],
     zones: Mapping[str, str] | None = None,
     processors: Mapping[str, float] | None = None,
+    *,
+    taken: Collection[str] = (),
 ) -> Plan:
     """Decides which slices to create, patch and delete.
 
     `pods` are the pods that the Service selects, and `slices` its existing slices that this controller manages. `zones`
-    maps nodes to zones, and `processors` zones to their share of the cluster's CPUs.
+    maps nodes to zones, and `processors` zones to their share of the cluster's CPUs. `taken` has the names of
+    further slices, whose pods are not given.
     """
     decided = Plan()
     pods = sorted(pods, key=lambda pod: pod.metadata.name)
     families = families_of(service)
     for family in families:
         own = [slice_ for slice_ in slices if slice_.addressType == family]
-        _plan_family(decided, service, family, pods, own, zones or {}, processors or {})
+        _plan_family(decided, service, family, pods, own, zones or {}, processors or {}, taken)
     decided.delete += [slice_ for slice_ in slices if slice_.addressType not in families]
     return decided
 
@@ -95,6 +100,7 @@ def _plan_family(
     slices: Sequence[EndpointSlice],
     zones: Mapping[str, str],
     processors: Mapping[str, float],
+    taken: Collection[str],
 ) -> None:
     """Adds the writes to the plan for the slices of one IP family."""
     assert service.spec is not None
@@ -117,7 +123,7 @@ def _plan_family(
         mine = [slice_ for slice_ in left if canonical(document_of(slice_.ports or [])) == canonical(ports)]
         names = {slice_.metadata.name for slice_ in mine}
         left = [slice_ for slice_ in left if slice_.metadata.name not in names]
-        places += _place(service, family, ports, endpoints, mine)
+        places += _place(service, family, ports, endpoints, mine, taken)
         kept = {place.slice.metadata.name for place in places if place.slice}
         decided.delete += [slice_ for slice_ in mine if slice_.metadata.name not in kept]
     decided.delete += left
@@ -190,6 +196,7 @@ class EndpointSliceController:
         self._events = context.events
         # Services whose endpoints have topology-aware hints, with the IP family of the endpoints.
         self._shared: set[tuple[str, str]] = set()
+        self._settled: dict[str, SettledSlices] = {}  # of Services with several slices
         self._services = context.informer(SERVICES)
         self._pods = LabelIndex(context.informer(PODS))
         self._slices = context.informer(ENDPOINTSLICES)
@@ -212,6 +219,7 @@ class EndpointSliceController:
         slices = self._slices.by_index("service", key)
         if service is None or not service.spec or service.metadata.deletionTimestamp is not None:
             self._pacing.forget(key)
+            self._settled.pop(key, None)
             self._shared = {shared for shared in self._shared if shared[0] != key}
             return None  # the garbage collector deletes its slices
         if not service.spec.selector or service.spec.type == "ExternalName":
@@ -219,11 +227,11 @@ class EndpointSliceController:
         if left_s := self._pacing.left_s(key):
             return left_s
         selected = selected_pods(self._pods, service)
-        pods = [pod for pod in selected if service.spec.publishNotReadyAddresses or self._has_node(pod)]
-        nodes = {pod.spec.nodeName for pod in pods if pod.spec}
-        zones = {name: zone for name in nodes if (zone := self._zone(name))}
-        parts = processors(self._nodes.items.values()) if is_auto(service) else {}
-        decided = plan(service, pods, slices, zones, parts)
+        zones = {name: self._zone(name) or "" for name in {pod.spec.nodeName or "" for pod in selected}}
+        # As upstream, pods of deleted nodes are left out: they may stay for long.
+        nodes = self._nodes.items
+        pods = [pod for pod in selected if pod.spec.nodeName in nodes or service.spec.publishNotReadyAddresses]
+        decided, compared = await self._plan(key, service, pods, slices, zones)
         for family in families_of(service):
             self._emit(key, service, family, decided.unshared.get(family, ""))
         try:
@@ -235,8 +243,29 @@ class EndpointSliceController:
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
                 self._events.event(service, WARNING, "FailedToUpdateEndpointSlices", message, component=_COMPONENT)
             raise
-        self._pacing.pause(key, len(selected))
+        self._pacing.pause(key, compared + len(selected) // _SETTLED_PER_COMPARED)
         return _NODE_S if len(pods) < len(selected) else None
+
+    async def _plan(
+        self, key: str, service: Service, pods: list[Pod], slices: list[EndpointSlice], zones: Mapping[str, str]
+    ) -> tuple[Plan, int]:
+        """Returns the plan, and the number of pods that it has compared with their endpoints."""
+        settled, taken = self._settled.pop(key, None), set[str]()
+        if len(slices) < 2 or is_auto(service) or len(families_of(service)) > 1:
+            settled = None
+        else:
+            if settled is None or settled.service is not service:
+                settled = SettledSlices(service, endpoints_max=ENDPOINTS_MAX)
+            taken = {slice_.metadata.name for slice_ in slices}
+            pods, slices = settled.unsettled(pods, slices, zones)
+            taken -= {slice_.metadata.name for slice_ in slices}
+        parts = processors(self._nodes.items.values()) if is_auto(service) else {}
+        decided = await computed(len(pods), partial(plan, service, pods, slices, zones, parts, taken=taken))
+        if settled is not None:
+            written = [*decided.delete, *(slice_ for slice_, _ in decided.patch)]
+            settled.settle(pods, slices, {slice_.metadata.name for slice_ in written})
+            self._settled[key] = settled
+        return decided, len(pods)
 
     async def _write(self, decided: Plan, writes: Writes) -> None:
         # Create slices before removing endpoints from old ones: an address may appear twice, but is never missing.
@@ -263,10 +292,6 @@ class EndpointSliceController:
             return
         self._events.event(service, type_, reason, f"{message}, addressType: {family}", component=_COMPONENT)
 
-    def _has_node(self, pod: Pod) -> bool:
-        """Whether the pod's node exists. As upstream, pods of deleted nodes are left out: they may stay for long."""
-        return pod.spec is not None and self._nodes.get(pod.spec.nodeName or "") is not None
-
     def _zone(self, name: str | None) -> str | None:
         node = self._nodes.get(name) if name else None
         return (node.metadata.labels or {}).get(ZONE) if node and node.metadata else None
@@ -278,6 +303,7 @@ def _place(
     ports: list[Document],
     endpoints: dict[str, Document],
     slices: Sequence[EndpointSlice],
+    taken: Collection[str],
 ) -> list[_Place]:
     """Distributes the endpoints of one set of ports over slices. Slices that are not in the result are deleted."""
     homeless = dict(endpoints)
@@ -296,7 +322,7 @@ def _place(
     while waiting or (not endpoints and not kept):
         name = _slice_name(service, family, ports, number)
         number += 1
-        if name in names:
+        if name in names or name in taken:
             continue
         places.append(_Place(waiting[:ENDPOINTS_MAX], new=_slice(service, name, family, ports)))
         del waiting[:ENDPOINTS_MAX]

@@ -5,10 +5,18 @@ with their number. So a pause follows each reconcile, in proportion to the objec
 changes during the pause are handled together. The share of the CPU time is then the same at every size.
 """
 
+import asyncio
+from collections.abc import Callable
+from typing import TypeVar
+
 from minik8s.kit.time.clock import Clock
+
+T = TypeVar("T")
 
 # Reconciles of up to this number of objects are cheap, and need no pause.
 FEW = 100
+# A plan for more objects can take seconds, in which the process has to renew its Lease.
+_MANY = 10_000
 
 
 class Pacing:
@@ -39,3 +47,11 @@ class Pacing:
         if objects > FEW:
             pause_s = max(self._pause_min_s, objects * self._pause_per_object_s)
             self._until_s[key] = self._clock.monotonic_s() + pause_s
+
+
+async def computed(objects: int, compute: Callable[[], T]) -> T:
+    """Returns the result of a pure function of that many objects. If they are many, it runs in a thread.
+
+    The function must not read the mappings of informers, which change meanwhile.
+    """
+    return await asyncio.to_thread(compute) if objects > _MANY else compute()

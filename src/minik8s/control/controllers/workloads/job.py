@@ -8,6 +8,7 @@ replace a newer status: each write requires the resourceVersion that it was comp
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -19,7 +20,7 @@ from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_each
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim, controller_key
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.pacing import Pacing, computed
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
 from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads import job_completion, job_pods
@@ -102,7 +103,8 @@ class JobController:
             return None
         candidates = self._owners.candidates(job)
         pending_deletions = self._control.pending_deletions(key, candidates)
-        decided = plan(job, candidates, pending_deletions=pending_deletions, now_s=self._context.clock.now_s())
+        decide = partial(plan, job, candidates, pending_deletions=pending_deletions, now_s=self._context.clock.now_s())
+        decided = await computed(len(candidates), decide)
         await self._control.claim(job, decided.adopt, decided.release, writes, finalizer=job_pods.FINALIZER)
 
         def make(place: str, suffix: str) -> dict[str, Any]:

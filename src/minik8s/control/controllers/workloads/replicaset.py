@@ -5,6 +5,7 @@ change. While a ReplicaSet grows or keeps its size, `plan_from_counts` decides w
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -18,7 +19,7 @@ from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim, selector_of
-from minik8s.control.controllers.shared.pacing import Pacing
+from minik8s.control.controllers.shared.pacing import Pacing, computed
 from minik8s.control.controllers.shared.pod_control import BURST, Failure, PodControl, generated, pod_document
 from minik8s.control.controllers.shared.selection import OwnerIndex
 from minik8s.control.controllers.workloads.replica_counts import ReplicaCounts
@@ -61,7 +62,8 @@ def plan(
     decided = replace(plan_from_counts(replicaset, counts, now_s=now_s), adopt=claimed.adopt, release=claimed.release)
     if claimed.adopt:
         return replace(decided, create=0)  # Adopted pods count from the next reconcile on.
-    surplus = min(_surplus(replicaset, counts), BURST)
+    # Each plan ranks all pods, so a very large ReplicaSet deletes more than BURST of them.
+    surplus = min(_surplus(replicaset, counts), max(BURST, counts.replicas() // 20))
     if surplus <= 0:
         return decided
     active = [pod for pod in claimed.owned if pod_rules.is_active(pod)]
@@ -134,8 +136,10 @@ class ReplicaSetController:
         else:
             pods = self._owners.candidates(replicaset)
             pending = self._control.pending_deletions(key, pods)
-            decided = plan(replicaset, pods, related=self._related(replicaset), pending_deletions=pending, now_s=now_s)
-            examined = len(pods)
+            related = list(self._related(replicaset))
+            examined = max(len(pods), len(related))
+            decide = partial(plan, replicaset, pods, related=related, pending_deletions=pending, now_s=now_s)
+            decided = await computed(examined, decide)
         await self._control.claim(replicaset, decided.adopt, decided.release, writes)
 
         def make(place: str, suffix: str) -> dict[str, Any]:
