@@ -71,7 +71,7 @@ ORDER = {
         extensions admission writes handler
         max_in_flight fairness audit request_lifecycle streams faults
         virtual_resources aggregation rest grpc
-        bootstrap_rbac bootstrap core server
+        first_objects bootstrap_rbac bootstrap core server
     """,
     "control/apiserver/admission": "* dynamic enabled_plugins assembly",
     "control/cloud": "context provider providers * manager",

@@ -17,27 +17,22 @@ from minik8s.api.request import Request
 from minik8s.client.transport import Transport
 from minik8s.control.apiserver.authz import bootstrap_policy
 from minik8s.control.apiserver.authz.bootstrap_policy import AUTOUPDATE, GROUP
-from minik8s.control.apiserver.fields import ownership
+from minik8s.control.apiserver.first_objects import FirstObject, create
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.clusterrole import CLUSTERROLES
 from minik8s.control.apiserver.resources.clusterrolebinding import CLUSTERROLEBINDINGS
 from minik8s.control.apiserver.resources.role import ROLES
 from minik8s.control.apiserver.resources.rolebinding import ROLEBINDINGS
 from minik8s.control.apiserver.storage.registry import Registry
-from minik8s.control.apiserver.storage.stored_object import key_of
-from minik8s.control.apiserver.writes.metadata import stamp
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 
 log = get_logger(__name__)
 
 _ATTEMPTS = 8
-_CREATED_AT_ONCE = 100  # in one transaction: etcd takes 128
 _RESOURCES = {resource.plural: resource for resource in (CLUSTERROLES, ROLES, CLUSTERROLEBINDINGS, ROLEBINDINGS)}
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode
-
-_Documents = list[tuple[str, Document]]  # (plural, document)
 
 
 async def reconcile(api: Transport, registry: Registry, *, clock: Clock, rng: random.Random) -> None:
@@ -49,38 +44,14 @@ async def reconcile(api: Transport, registry: Registry, *, clock: Clock, rng: ra
     for _ in range(_ATTEMPTS):
         stored = {plural: await _list(api, plural) for plural in _RESOURCES}
         pairs = [(plural, document, stored[plural].get(_key(document))) for plural, document in defaults]
-        missing = [(plural, document) for plural, document, there in pairs if there is None]
-        is_done = await _create(registry, [_stored_form(*each, timestamp(clock), rng) for each in missing])
+        missing = [FirstObject(_RESOURCES[plural], each) for plural, each, there in pairs if not there]
+        is_done = await create(registry, missing, timestamp(clock), rng)
         for plural, document, there in pairs:
             if there is not None and (better := improved(there, document)) is not None:
                 is_done = await _replace(api, plural, there, better) and is_done
         if is_done:
             return
     raise errors.conflict("clusterroles", GROUP, "", "the default roles and bindings keep changing")
-
-
-async def _create(registry: Registry, missing: _Documents) -> bool:
-    """Creates the missing objects, many in each transaction. Returns False if some of them exist by now."""
-    for start in range(0, len(missing), _CREATED_AT_ONCE):
-        documents = {}
-        for plural, document in missing[start : start + _CREATED_AT_ONCE]:
-            metadata = document["metadata"]
-            documents[key_of(_RESOURCES[plural], metadata.get("namespace", ""), metadata["name"])] = document
-        if not await registry.create_all(documents):
-            return False
-    return True
-
-
-def _stored_form(plural: str, document: Document, now: str, rng: random.Random) -> tuple[str, Document]:
-    """Returns an object as the API would store it. Skips the write pipeline, which would take much longer."""
-    resource = _RESOURCES[plural]
-    request = Request("create", GROUP, "v1", plural, query={"fieldManager": "kube-apiserver"})
-    result = {"kind": resource.kind, "apiVersion": resource.api_version, **document}
-    stamp(resource, result, now=now, rng=rng)
-    result["metadata"]["managedFields"] = ownership.after_write(
-        resource, resource, request, None, [], result, None, now
-    )
-    return plural, result
 
 
 async def _replace(api: Transport, plural: str, stored: Document, better: Document) -> bool:

@@ -16,7 +16,7 @@ import msgspec
 
 from minik8s.api import releases
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver import resources
+from minik8s.control.apiserver import first_objects, resources
 from minik8s.control.apiserver.admission import assembly as admission
 from minik8s.control.apiserver.admission.assembly import AdmissionDependencies
 from minik8s.control.apiserver.admission.dynamic.metrics import HookCall
@@ -45,6 +45,8 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCache, WatchCacheCo
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
+from minik8s.control.apiserver.resources.apiservice import APISERVICES
+from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.rules.endpoint_ip import is_loopback
 from minik8s.control.apiserver.storage.compactor import Compactor
 from minik8s.control.apiserver.storage.leases import EventLeases
@@ -115,6 +117,7 @@ class Core:
         self.webhooks = WebhookClient(looks, rng=rng, has_running_pods=config.has_running_pods, proxies=config.proxies)
         self.hook_observers: list[Callable[[HookCall], None]] = []
         self.companions: list[Callable[[], Coroutine[Any, Any, None]]] = []  # run after bootstrap
+        self.has_fairness = False  # whether a new cluster gets the default FlowSchemas
         around = AdmissionDependencies(
             self.cache,
             self.served,
@@ -233,6 +236,7 @@ class Core:
                     grpc_port=self.config.grpc_port,
                     now=timestamp(self.clock),
                 )
+                await self._create_first_objects()
                 if "RBAC" in self.config.authorization_modes:
                     await reconcile(handler, self.registry, clock=self.clock, rng=self._rng)
                     await self.api.reader.wait_until_current()  # The authorizer reads the cache.
@@ -243,6 +247,15 @@ class Core:
             except StatusError as error:
                 log.warning("cannot create the built-in objects yet; retrying", error=error.message)
                 await sleep(backoff.next_s())
+
+    async def _create_first_objects(self) -> None:
+        """Creates the default FlowSchemas and the local APIServices, if there are none. Raises StatusError."""
+        now, objects = timestamp(self.clock), []
+        if self.has_fairness and not self.cache.kind(FLOWSCHEMAS).entries:
+            objects += first_objects.of_fairness(now)
+        if self.config.has_api_services and not self.cache.kind(APISERVICES).entries:
+            objects += first_objects.of_api_services(self.served, now)
+        await first_objects.create(self.registry, objects, now, self._rng)  # Another API server may be faster.
 
     def _own_address(self) -> str:
         """The endpoint address for the Service `kubernetes`. Empty for a loopback address, unless these are allowed."""

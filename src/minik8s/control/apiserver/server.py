@@ -173,6 +173,7 @@ class ApiServer:
         core, seats = self.core, calls.in_flight.total
         gate = FairQueueing(core.cache, core.served, seats=seats, timeout_s=calls.request_timeout_s, clock=self._clock)
         self.registry.register(FairnessMetrics(gate.dispatcher))
+        core.has_fairness = True
         core.companions.append(FairnessKeeper(core.api.as_user(SERVER), gate.changed, self._clock).run)
         return gate
 

@@ -51,6 +51,7 @@ _FAILURES = (
     msgspec.DecodeError,
     ValueError,
 )
+_LOCAL = ("True", "Local", "Local APIServices are always available")
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _CUSTOM_PRIORITY = (1000, 100)
 _BUILTIN_FIRST, _BUILTIN_STEP = 18_000, 100
@@ -148,7 +149,7 @@ class ApiServiceController:
             if name not in existing:
                 created = await self._write(Request("create", *_PLACE, body=msgspec.json.encode(document)))
                 if created is not None:
-                    await self._judge(created, "True", "Local", "Local APIServices are always available")
+                    await self._judge(created, *_LOCAL)
         for name, item in existing.items():
             is_ours = (item["metadata"].get("labels") or {}).get(MANAGED) == "true"
             if is_ours and name not in desired:
@@ -248,6 +249,13 @@ class ApiServiceController:
                 raise
             return None
         return written
+
+
+def local_condition(now: str) -> Document:
+    """Returns the condition Available of the APIService of a local API group."""
+    document: Document = {}
+    set_condition(document, AVAILABLE, *_LOCAL, now)
+    return condition(document) or {}
 
 
 def local_services(served: ServedResources) -> dict[str, Document]:

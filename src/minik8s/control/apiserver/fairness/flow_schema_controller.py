@@ -22,7 +22,7 @@ from minik8s.kit.time.clock import Clock, timestamp
 log = get_logger(__name__)
 
 _GROUP = "flowcontrol.apiserver.k8s.io"
-_PRODUCER, _CONSUMER = "api-priority-and-fairness-config-producer-v1", "api-priority-and-fairness-config-consumer-v1"
+PRODUCER, CONSUMER = "api-priority-and-fairness-config-producer-v1", "api-priority-and-fairness-config-consumer-v1"
 _EVERY_S = 60.0
 _FIRSTS = {"prioritylevelconfigurations": LEVELS, "flowschemas": SCHEMAS}
 _encode = msgspec.json.Encoder().encode
@@ -109,11 +109,11 @@ class FlowSchemaController:
         if says := dangling(schema, levels, timestamp(self._clock)):
             place = ("patch", _GROUP, "v1", "flowschemas", "", schema["metadata"]["name"], "status")
             body = _encode({"status": {"conditions": [says]}})
-            await self._call(Request(*place, {"fieldManager": _CONSUMER}, body, MERGE_PATCH))
+            await self._call(Request(*place, {"fieldManager": CONSUMER}, body, MERGE_PATCH))
 
     async def _write(self, verb: str, plural: str, name: str, document: Document | None = None) -> None:
         body = _encode(document) if document else b""
-        await self._call(Request(verb, _GROUP, "v1", plural, "", name, query={"fieldManager": _PRODUCER}, body=body))
+        await self._call(Request(verb, _GROUP, "v1", plural, "", name, query={"fieldManager": PRODUCER}, body=body))
 
     async def _call(self, request: Request) -> None:
         """Sends a request. Ignores errors that mean that another API server has already made the change."""
