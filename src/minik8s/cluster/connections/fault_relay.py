@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 from prometheus_client import CollectorRegistry
 
+from minik8s.cluster.connections.socket_owners import Address, has_socket, inode_of
 from minik8s.cluster.processes.component_locks import cut_file, is_held
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.net.relay import RelayConnection, join
@@ -153,7 +154,7 @@ class FaultRelay:
     async def _connect(self, route: RelayedPort, client: AcceptedConnection) -> None:
         """Connect a client to the target of the route, once the connection is not cut."""
         assert client.transport
-        source = self._owner(client.transport.get_extra_info("peername")[1], route.port)
+        source = self._owner(client.transport.get_extra_info("peername"), route.port)
         if source is None:
             client.close()
             return
@@ -174,24 +175,12 @@ class FaultRelay:
         server.is_cut = is_cut
         join(client, server)
 
-    def _owner(self, port: int, own_port: int) -> str | None:
-        """Return the component whose process owns the socket from `port` to `own_port`; None for other programs."""
-        local, remote = f":{port:04X}", f":{own_port:04X}"
-        for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
-            fields = line.split()
-            if fields[1].endswith(local) and fields[2].endswith(remote):
-                return self._holder(f"socket:[{fields[9]}]")
-        return None
-
-    def _holder(self, socket: str) -> str | None:
-        state = read_state(self._directory)
-        for task in state.tasks if state else []:
-            with contextlib.suppress(OSError):
-                for descriptor in Path(f"/proc/{task.process.pid if task.process else 0}/fd").iterdir():
-                    with contextlib.suppress(OSError):
-                        if str(descriptor.readlink()) == socket:
-                            return task.name
-        return None
+    def _owner(self, client: Address, own_port: int) -> str | None:
+        """Return the component whose process owns the socket from `client` to `own_port`; None for other programs."""
+        inode, state = inode_of(client, ("127.0.0.1", own_port)), read_state(self._directory)
+        if inode is None or state is None:
+            return None
+        return next((task.name for task in state.tasks if task.process and has_socket(task.process.pid, inode)), None)
 
 
 async def _until(is_reached: Callable[[], bool]) -> None:

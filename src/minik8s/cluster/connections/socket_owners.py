@@ -1,0 +1,53 @@
+"""Finds the process at the other end of a TCP connection on loopback, for the fault relay."""
+
+import os
+import socket
+import struct
+from contextlib import suppress
+from pathlib import Path
+
+_NETLINK_SOCK_DIAG, _SOCK_DIAG_BY_FAMILY, _REQUEST = 4, 20, 1  # linux/netlink.h, linux/sock_diag.h
+_HEADER = struct.Struct("=IHHII")  # struct nlmsghdr
+_INODE_OFFSET = _HEADER.size + 68  # in struct inet_diag_msg
+_ALL = 0xFFFFFFFF  # all states; any cookie
+
+Address = tuple[str, int]
+
+
+def inode_of(local: Address, remote: Address) -> int | None:
+    """Return the inode of the IPv4 socket that is connected from `local` to `remote`; None if there is none."""
+    return _looked_up(local, remote) or _listed(local[1], remote[1])
+
+
+def has_socket(pid: int, inode: int) -> bool:
+    """Whether a process has the socket open."""
+    directory, name = f"/proc/{pid}/fd", f"socket:[{inode}]"
+    with suppress(OSError):
+        for descriptor in os.listdir(directory):  # noqa: PTH208  Paths would take most of the time.
+            with suppress(OSError):
+                if os.readlink(f"{directory}/{descriptor}") == name:  # noqa: PTH115
+                    return True
+    return False
+
+
+def _looked_up(local: Address, remote: Address) -> int | None:
+    """Ask the kernel for this one socket. Not all kernels support this."""
+    request = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, _ALL)
+    request += struct.pack("!HH16s16s", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]))
+    request += struct.pack("=III", 0, _ALL, _ALL)
+    with suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(_HEADER.pack(_HEADER.size + len(request), _SOCK_DIAG_BY_FAMILY, _REQUEST, 0, 0) + request)
+        response = kernel.recv(4096, socket.MSG_DONTWAIT)
+        if _HEADER.unpack_from(response)[1] == _SOCK_DIAG_BY_FAMILY:
+            return int(struct.unpack_from("=I", response, _INODE_OFFSET)[0])
+    return None
+
+
+def _listed(local_port: int, remote_port: int) -> int | None:
+    """Search the list of all sockets of the machine, which takes ten milliseconds and more."""
+    local, remote = f":{local_port:04X}", f":{remote_port:04X}"
+    for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
+        fields = line.split()
+        if fields[1].endswith(local) and fields[2].endswith(remote):
+            return int(fields[9])
+    return None
