@@ -61,7 +61,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True, kw_only=True):
     connect_timeout_s: float = 2.0
     probe_interval_s: float = 0.5
     probe_timeout_s: float = 1.5  # a backend that takes longer counts as unhealthy
-    rest_after_s: float = 10.0  # checks become rare after this time without new connections
+    rest_after_s: float = 1.0  # checks become rare after this time without new connections
     rest_interval_s: float = 10.0  # the interval of rare checks
     first_answer_s: float = 0.3  # how long the next connection waits for a healthy backend
     connections_max: int = 4096  # further connections are refused at once
