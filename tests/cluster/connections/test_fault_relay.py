@@ -2,9 +2,16 @@
 
 import asyncio
 import contextlib
+import os
+import socket
+import subprocess
+
+import msgspec
 
 from minik8s.cluster.connections.fault_relay import FaultRelay, RelayedPort
 from minik8s.cluster.processes.component_locks import cut_file, hold
+from minik8s.cluster.processes.process import find
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState
 from tests.ports import free_port
 from tests.waiting import until
 
@@ -72,3 +79,16 @@ def test_a_cut_connection_delays_data_and_its_end(tmp_path, monkeypatch):
         target.close()
 
     asyncio.run(main())
+
+
+def test_a_component_is_known_before_the_supervisor_has_recorded_its_process(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as client:
+        address, port = client.getsockname(), server.getsockname()[1]
+        with subprocess.Popen(["cat"], stdin=client) as component:
+            try:
+                for name, owner in (("cat", "cat"), ("apiserver-0", None)):
+                    state = State(supervisor=find(os.getpid()), tasks=[TaskState(name=name)])
+                    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
+                    assert FaultRelay(tmp_path, list)._owner(address, port) == owner
+            finally:
+                component.kill()

@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import weakref
 from asyncio import sleep
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -20,7 +20,8 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.cluster.connections.socket_owners import Address, has_socket, inode_of
 from minik8s.cluster.processes.component_locks import cut_file, is_held
-from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster.processes.process import children
+from minik8s.cluster.processes.supervisor_state import State, read_state
 from minik8s.kit.net.relay import RelayConnection, join
 from minik8s.kit.process import health
 from minik8s.kit.process.renames import renames
@@ -180,7 +181,18 @@ class FaultRelay:
         inode, state = inode_of(client, ("127.0.0.1", own_port)), read_state(self._directory)
         if inode is None or state is None:
             return None
-        return next((task.name for task in state.tasks if task.process and has_socket(task.process.pid, inode)), None)
+        return next((name for name, pid in _components(state) if has_socket(pid, inode)), None)
+
+
+def _components(state: State) -> Iterator[tuple[str, int]]:
+    """Yield the names and pids of the components that run."""
+    yield from ((task.name, task.process.pid) for task in state.tasks if task.process)
+    # The supervisor records the processes of its fork server only after its own imports. They do not wait for that.
+    starting = {task.name for task in state.tasks if not task.process}
+    for pid in children(state.supervisor.pid) if starting else ():
+        with contextlib.suppress(OSError):
+            if (name := Path(f"/proc/{pid}/comm").read_text().strip()) in starting:
+                yield name, pid
 
 
 async def _until(is_reached: Callable[[], bool]) -> None:
