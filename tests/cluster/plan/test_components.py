@@ -229,3 +229,16 @@ def test_old_versions_are_kept_for_tests_or_on_request(
     (apiserver,) = (task for task in plan.tasks if task.name == "apiserver-0")
     assert ("--audit-log-path" in apiserver.args) is is_logged
     assert resolve_settings(tmp_path / "a", wanted()).history_limit == limit, "a cluster keeps its limit"
+
+
+@pytest.mark.parametrize(
+    ("flag", "is_shared"),
+    [
+        ("scheduler.log-level", True),
+        ("scheduler.client-certificate", False),
+        ("apiserver.requestheader-username-headers", False),
+    ],
+)
+def test_components_share_connections_unless_their_authentication_was_changed(tmp_path, flag, is_shared) -> None:
+    made = resolve_settings(tmp_path / "a", wanted(is_compact=True, extra_config={flag: "x"}))
+    assert ("--front-proxy" in plan_of(made, tmp_path / "a")["together"]) is is_shared

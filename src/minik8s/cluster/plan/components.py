@@ -4,6 +4,7 @@ The components of nodes are in `nodes`, stores and API servers in `servers`, and
 `network_components`.
 """
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
@@ -34,6 +35,7 @@ from minik8s.cluster.records.kubelet_directories import kubelet_directory
 
 _SHARED = frozenset({"controllers", "nodes", "metrics", "scheduler", "cloud", "proxy", "dns", "ingress"})
 """The components that share a process in a compact cluster, which has no standby instances of them."""
+_AUTHENTICATION = re.compile("server|certificate-authority|certificates-dir|(proxy-)?client-.*|requestheader-.*")
 
 # Shorter than upstream's 15 s, as users wait for it. Checking an idle node takes some milliseconds.
 _SERVER_GRACE = "10s"  # how long API servers and DNS servers of a lost machine stay in use
@@ -59,9 +61,11 @@ def plan(
         ClusterOnDisk(cluster, directory, certificates), has_dns_port=has_dns_port, host_network=host_network
     )
     tasks = configured(_in_time(layout.tasks(), cluster, directory), cluster.extra_config)
+    if cluster.is_compact:
+        tasks = together(tasks, _SHARED, _shared_connections(cluster, certificates))
     return Plan(
         directory=str(directory),
-        tasks=sharing(together(tasks, _SHARED) if cluster.is_compact else tasks),
+        tasks=sharing(tasks),
         claims=claim_names(cluster.network, cluster.pod_networks),
         networks=render_networks(cluster) if cluster.has_networks else [],
         chores=[renewal(directory), *([recording(directory)] if cluster.history_limit else [])],
@@ -69,6 +73,17 @@ def plan(
         gate=str(gate_path(directory)) if cluster.is_rootless else "",
         nameserver=outside_link(cluster)[1] if cluster.is_rootless else "",
     )
+
+
+def _shared_connections(cluster: Cluster, certificates: Certificates) -> list[str]:
+    """Return the flags with which the components of one process share their connections to the API servers.
+
+    There are none if the user has changed how components connect, or how they are authenticated.
+    """
+    if any(_AUTHENTICATION.fullmatch(place.partition(".")[2]) for place in cluster.extra_config):
+        return []
+    proxy, (authority, _) = certificates.front_proxy(), certificates.authority()
+    return ["--front-proxy", cluster.api_servers, *map(str, (proxy.cert_file, proxy.key_file, authority))]
 
 
 def _in_time(tasks: Iterable[Task], cluster: Cluster, directory: Path) -> Iterator[Task]:

@@ -130,6 +130,13 @@ def new_request(*, user: str, groups: Iterable[str] = (), hosts: Iterable[str] =
     return _key_pem(key), builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
 
+def user_of(identity: Identity) -> tuple[str, list[str]]:
+    """Returns the user and the groups that a client certificate names. Raises OSError, ValueError."""
+    subject = x509.load_pem_x509_certificate(identity.cert_file.read_bytes()).subject
+    (user,), groups = map(subject.get_attributes_for_oid, (NameOID.COMMON_NAME, NameOID.ORGANIZATION_NAME))
+    return str(user.value), [str(group.value) for group in groups]
+
+
 def trusting(
     purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, *, cafile: str | None = None, cadata: str | None = None
 ) -> ssl.SSLContext:
