@@ -5,6 +5,7 @@ request as JSON, the three standard streams, the working directory, and a socket
 exit code are written.
 """
 
+import gc
 import json
 import os
 import signal
@@ -22,6 +23,7 @@ from minik8s.kubectl.connection.session import GLOBAL_FLAGS
 from minik8s.kubectl.root import load, main
 
 FILES = 6
+_USUAL_COMMANDS = ("apply", "create", "delete", "get", "run", "wait")
 
 
 class CommandLine(msgspec.Struct, frozen=True):
@@ -35,21 +37,24 @@ def serve(control: socket.socket) -> None:
     """Runs command lines until the other program closes the socket."""
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # This process does not wait for its children.
     on_interrupt = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the command and the calling program.
+    for name in _USUAL_COMMANDS:
+        load(name)
     while True:
         message, files, _, _ = socket.recv_fds(control, 1, FILES)
         if not message:
             return
         with os.fdopen(files[0], "rb") as file:
             request = CommandLine(**json.load(file))  # msgspec would refuse variables that are not UTF-8.
+        if (place := first_word(GLOBAL_FLAGS, request.arguments)) is not None:
+            with suppress(CommandError):
+                load(request.arguments[place])  # once for all forks
+        gc.freeze()  # The collector of a fork would copy all pages.
         if os.fork() == 0:
             signal.signal(signal.SIGINT, on_interrupt)
             control.close()
             _run(request, files[1:4], *files[4:])
         for each in files[1:]:
             os.close(each)
-        if (place := first_word(GLOBAL_FLAGS, request.arguments)) is not None:
-            with suppress(CommandError):
-                load(request.arguments[place])  # so that the next fork has the module
 
 
 def _run(request: CommandLine, streams: list[int], place: int, pipe: int) -> NoReturn:

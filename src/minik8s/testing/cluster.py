@@ -20,6 +20,7 @@ from minik8s.cluster.records.requested_settings import RequestedSettings, resolv
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.data import ids
 from minik8s.kubectl.connection import kubeconfig
+from minik8s.testing import kubectl_fork_server
 from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import KubectlError as KubectlError
 from minik8s.testing.fault_injection import FaultInjection
@@ -90,6 +91,7 @@ class Cluster(FaultInjection):
             entered.callback(
                 warn_of_crashes, directory
             )  # Runs after the cluster has stopped, before its logs are deleted.
+            kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             progress = StartupProgress(io.StringIO())
             launch, supervisor = start(
                 directory,

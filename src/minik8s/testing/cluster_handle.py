@@ -11,7 +11,6 @@ from pathlib import Path
 from threading import Thread
 from time import monotonic, sleep
 
-from minik8s.cluster import rewind
 from minik8s.cluster.calls.api import ApiClient
 from minik8s.cluster.records.certificates import Certificates
 from minik8s.cluster.records.cluster import Cluster as Record
@@ -143,6 +142,8 @@ class ClusterHandle:
 
         For tests that change objects outside of namespaces: CustomResourceDefinitions, webhooks, ClusterRoles.
         """
+        from minik8s.cluster import rewind  # Imported late, because it loads gRPC.
+
         before = rewind.objects(self.record, self._certificates)
         try:
             yield

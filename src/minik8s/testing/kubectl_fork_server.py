@@ -31,6 +31,13 @@ _lock = threading.Lock()
 _servers: list[_Server] = []
 
 
+def prepare() -> None:
+    """Start the helper process, so that it has imported its modules when the first command comes."""
+    with _lock:
+        if not _servers:
+            _servers.append(_Server())
+
+
 def run(arguments: list[str], stdin: str = "") -> "subprocess.CompletedProcess[str]":
     """Run a kubectl command line in the current directory and environment, and return its exit code and output."""
     request = {"arguments": arguments, "environment": dict(os.environ)}

@@ -4,7 +4,6 @@ To wait, use `asyncio.sleep`, or `cluster_timers.sleep` for a point in cluster t
 advances both, and LoopClock reads the time of that loop.
 """
 
-import asyncio
 import time
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -65,13 +64,15 @@ class LoopClock:
     """The clock of the running event loop. Its time is virtual if that of the loop is."""
 
     def __init__(self, epoch_s: float = 1_700_000_000.0) -> None:
-        self._epoch_s = epoch_s
+        from asyncio import get_running_loop  # Imported late: commands need clocks, but no event loop.
+
+        self._epoch_s, self._loop = epoch_s, get_running_loop
 
     def now_s(self) -> float:
-        return self._epoch_s + asyncio.get_running_loop().time()
+        return self._epoch_s + self.monotonic_s()
 
     def monotonic_s(self) -> float:
-        return asyncio.get_running_loop().time()
+        return self._loop().time()
 
 
 def timestamp(clock: Clock) -> str:

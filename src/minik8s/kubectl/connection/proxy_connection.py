@@ -8,11 +8,11 @@ import base64
 import http.client
 import os
 import socket
+import ssl
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from minik8s.kit.crypto.tls import machine_trust
 from minik8s.kit.net import proxies
 from minik8s.kubectl.connection.errors import CommandError, Unreachable, quoted
 
@@ -43,7 +43,7 @@ class ServerRoute:
                 self._ask_socks(connection)
                 return connection
             if self.proxy.scheme == "https":
-                connection = machine_trust().wrap_socket(connection, server_hostname=at[0])
+                connection = _machine_trust().wrap_socket(connection, server_hostname=at[0])
             self._ask_http(connection)
         except BaseException:
             connection.close()
@@ -128,7 +128,13 @@ def opener() -> "OpenerDirector":
 
         https_open = http_open
 
-    return urllib.request.build_opener(Proxies({}), urllib.request.HTTPSHandler(context=machine_trust()))
+    return urllib.request.build_opener(Proxies({}), urllib.request.HTTPSHandler(context=_machine_trust()))
+
+
+def _machine_trust() -> ssl.SSLContext:
+    from minik8s.kit.crypto.tls import machine_trust  # Imported late: it takes a third of kubectl's start.
+
+    return machine_trust()
 
 
 def _exactly(connection: socket.socket, size: int) -> bytes:
