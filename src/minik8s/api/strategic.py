@@ -12,6 +12,7 @@ Semantics and the order of elements are those of k8s.io/apimachinery/pkg/util/st
 
 import copy
 import functools
+import sys
 import types
 import typing
 from collections.abc import Iterable
@@ -204,7 +205,12 @@ def _field_of(model: type | None, field: str) -> tuple[MergeRule, type | None]:
 
 def _model_of(model: type, field: str) -> type | None:
     """Returns the model of a field's value: of the object, of the list's elements, or of the map's values."""
-    hint = typing.get_type_hints(model).get(field)
+    owner = next((each for each in model.__mro__ if field in getattr(each, "__annotations__", ())), None)
+    if owner is None:
+        return None
+    # Evaluating the annotations of all fields would take milliseconds.
+    alone = types.SimpleNamespace(__annotations__={field: owner.__annotations__[field]})
+    hint = typing.get_type_hints(alone, vars(sys.modules[owner.__module__]))[field]
     while hint is not None:
         if isinstance(hint, type) and typing.get_origin(hint) is None:
             return hint if hasattr(hint, "__struct_fields__") else None
