@@ -45,7 +45,8 @@ def store(site: ClusterOnDisk, name: str) -> Task:
         "heartbeat-interval": _heartbeat_ms(site.cluster.extra_config.get("store.election-timeout", "")),
         "listen-metrics-urls": f"http://127.0.0.1:{site.port(f'{name}/health')}",
     }
-    return task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store", "minik8s.wire.etcd"])
+    member = task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
+    return msgspec.structs.replace(member, uses_fork_server=True)
 
 
 def _heartbeat_ms(election_timeout: str) -> int:
@@ -101,8 +102,7 @@ def apiserver(site: ClusterOnDisk, name: str) -> Task:
         flags["enable-bootstrap-token-auth"] = None
     if site.cluster.kubernetes_version:
         flags["kubernetes-version"] = site.cluster.kubernetes_version
-    imports = ["minik8s.control.apiserver", CRYPTOGRAPHY]
-    server = task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=imports)
+    server = task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=[CRYPTOGRAPHY])
     return msgspec.structs.replace(server, uses_fork_server=True)
 
 

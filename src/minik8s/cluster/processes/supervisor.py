@@ -219,13 +219,11 @@ class Supervisor:
 
     def _start_all(self) -> None:
         """Start all tasks, and import modules while the fork server imports others."""
-        requested: list[ComponentProcess] = []
+        requested = {slot.task.name: slot for slot in self._slots if self._request(slot.task)}
         for slot in self._slots:
-            if self._request(slot.task):
-                requested.append(slot)
-            else:
+            if slot.task.name not in requested:
                 self._start(slot)
-        for slot in requested:
+        for slot in requested.values():
             self._started(slot, self._next_pid(slot.task))
         if self.fork_server and not self.plan.follow_parent:
             self.fork_server.stop()  # Only programs with several clusters need its memory again.

@@ -71,15 +71,17 @@ class Startup:
         self._until(
             lambda: ensure_joining(self.api, self.cluster, self.authority), deadline_s, "the objects for joining"
         )
+        # Nodes are usually the last to be ready, so the first check of the metrics server takes no additional time.
+        are_metrics_served = make_room_for_metrics(self.api, self.cluster) and has_metrics(self.api)
         ready: set[str] = set()
         self._until(lambda: self._see_nodes(ready), deadline_s, f"nodes Ready ({self.cluster.nodes} expected)")
         self.progress.reached("nodes Ready", " ".join(sorted(ready)) if len(ready) <= _NAMES_MAX else f"{len(ready)}")
         self._until(self._has_account, deadline_s, "the ServiceAccount that pods run as")
-        self._until(
-            lambda: make_room_for_metrics(self.api, self.cluster), deadline_s, "the deletion of old metrics objects"
-        )
-        late_s = min(deadline_s, self.clock.monotonic_s() + _METRICS_S)
-        self._until(lambda: self._has_metrics(late_s), math.inf, "the metrics server")
+        if not are_metrics_served:
+            room = functools.partial(make_room_for_metrics, self.api, self.cluster)
+            self._until(room, deadline_s, "the deletion of old metrics objects")
+            late_s = min(deadline_s, self.clock.monotonic_s() + _METRICS_S)
+            self._until(lambda: self._has_metrics(late_s), math.inf, "the metrics server")
         if self.cluster.nodes and self.cluster.extra_config.get("kubelet.cluster-dir") != "":
             late_s = min(deadline_s, self.clock.monotonic_s() + _COMPONENT_PODS_S)
             self._until(lambda: self._has_component_pods(late_s), math.inf, "the pods of the components")

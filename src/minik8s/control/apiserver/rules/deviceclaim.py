@@ -5,7 +5,6 @@ import json
 from minik8s.api.errors import Cause
 from minik8s.api.names import dns_subdomain_faults, label_key_faults, label_value_faults
 from minik8s.control.apiserver.bodies.causes import each_invalid, invalid, one_of, required, too_long
-from minik8s.control.apiserver.cel.device_selectors import selector_type
 from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.types import BOOL, DYN
 from minik8s.control.apiserver.resource import Document
@@ -118,6 +117,8 @@ def _validate_selector(selector: Document, path: str) -> list[Cause]:
     expression, here = selector["cel"].get("expression", ""), f"{path}.cel.expression"
     if len(expression.encode()) > _EXPRESSION_BYTES_MAX:
         return [too_long(here, _EXPRESSION_BYTES_MAX)]
+    from minik8s.control.apiserver.cel.device_selectors import selector_type  # Imported late, because it is slow.
+
     try:
         result = selector_type(expression)
     except CelError as error:
