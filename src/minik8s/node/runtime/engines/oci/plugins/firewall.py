@@ -46,7 +46,8 @@ add rule {family} {table} postrouting {family} saddr @leaving {family} saddr . {
 {family} daddr != {multicast} masquerade
 """
 _PORT = "add rule {family} {table} host-ports meta l4proto {protocol} dnat {family} to "
-_PORT += "{family} daddr . meta l4proto . th dport map @ports\n"
+# Not `meta l4proto`: in a key with intervals, nft 1.0.6 swaps its single byte, which new kernels refuse.
+_PORT += "{family} daddr . ct original protocol . th dport map @ports\n"
 
 
 def masquerade(owner: str, addresses: Iterable[PodAddress]) -> None:
