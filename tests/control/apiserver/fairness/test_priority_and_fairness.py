@@ -119,6 +119,24 @@ async def test_requests_of_one_user_begin_together_while_nobody_else_asks(pause_
 
 
 @scenario
+async def test_requests_of_nodes_and_the_scheduler_begin_together():
+    clock = HandClock()
+    world = World(seats=2000, clock=clock)
+    nodes = [User(f"system:node:n{number}", ("system:nodes",)) for number in range(50)]
+
+    async def ask(user):
+        async with world.serving(user=user):
+            await asyncio.sleep(0)
+
+    await ask(NODE)
+    clock.at_s += 1
+    asking = [asyncio.ensure_future(ask(user)) for user in (*nodes, User("system:kube-scheduler", ()))]
+    await asyncio.sleep(0)
+    assert world.gate.dispatcher.running == 51
+    await asyncio.gather(*asking)
+
+
+@scenario
 async def test_who_waits_for_the_store_holds_nobody_up():
     world = World()
     async with contextlib.AsyncExitStack() as stack:

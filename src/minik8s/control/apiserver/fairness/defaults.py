@@ -120,6 +120,9 @@ _EXEMPT: Document = {
 }
 LEVELS = {level["metadata"]["name"]: level for level in (_EXEMPT, *map(_level, filter(None, _LEVELS.splitlines())))}
 SCHEMAS = {schema["metadata"]["name"]: schema for schema in _schemas(_SCHEMAS)}
+COMPONENT_SCHEMAS = frozenset(
+    {"system-leader-election", "system-node-high", "system-nodes", "kube-controller-manager", "kube-scheduler"}
+)
 MANDATORY = ("exempt", "catch-all")  # of both kinds
 MANDATORY_LEVELS = {name: LEVELS[name] for name in MANDATORY}
 MANDATORY_SCHEMAS = {name: SCHEMAS[name] for name in MANDATORY}

@@ -6,6 +6,9 @@ decides which request is next, and `loop_load` when it may start.
 All requests share one thread, so limiting the number of running requests is not enough: a client that sends many would
 get most of the thread's time. Therefore only a few requests are processed at a time. The next one starts when these
 have ended, or wait for the store or a webhook, and is chosen anew every time.
+
+Requests that start together share writes to sockets and to the store's disk. So many start at a time while they are all
+from one client. The cluster's own components count as one client.
 """
 
 import asyncio
@@ -39,9 +42,10 @@ from minik8s.kit.time.clock import Clock
 _SAMPLED = 16  # number of objects from which the average size is estimated
 _WAIT_S_MAX = 60.0
 _AT_ONCE = 2  # running requests, up to which a new one starts without waiting
-_ALONE = 64  # the same while all requests are of one flow: they share reads of the store
-_COMPANY_S = 0.05  # how long after a request of another flow the lower limit applies
+_ALONE = 64  # the same while all requests are from one client
+_COMPANY_S = 0.05  # how long after a request of another client the lower limit applies
 _REFUSED_EVERY = 4  # every fourth turn may reject a request that found its queue full
+_CLOUD_CONTROLLERS = "system:cloud-controller-manager"  # the user; as upstream, it has no FlowSchema of its own
 _decode = msgspec.json.Decoder().decode
 
 
@@ -71,7 +75,7 @@ class FairQueueing:
         self._is_turning = False
         self._turns = 0
         self._flow: Flow | None = None  # flow of the last request
-        self._company_s = 0.0  # when the flow last changed
+        self._company_s = 0.0  # when the client last changed
         self._refused: deque[QueuedRequest] = deque()  # requests to reject
         self._patience: dict[str, RetryAfter] = {}  # by level
         self._schemas: dict[str, FlowSchemaMatcher] = {}
@@ -127,7 +131,7 @@ class FairQueueing:
         `brought` is the ticket that the request got before it was parsed.
         """
         if flow is not self._flow:
-            if self._flow is None or flow.name != self._flow.name:
+            if self._flow is None or _client_of(flow) != _client_of(self._flow):
                 self._company_s = now_s
             self._flow = flow
         if brought and brought.flow.name == flow.name:
@@ -183,7 +187,7 @@ class FairQueueing:
         return debug_pages.render(path, self.dispatcher, began_s=began_s, is_detailed=is_detailed)
 
     def _is_alone(self) -> bool:
-        """Whether all recent requests belong to the same flow."""
+        """Whether all recent requests are from the same client."""
         return self._clock.monotonic_s() - self._company_s > _COMPANY_S
 
     def _room(self) -> int:
@@ -264,6 +268,12 @@ class FairQueueing:
         schemas = {name: of_document(each) for name, each in first_schemas.items()} | self._schemas
         self.dispatcher.configure(schemas.values(), levels, self._clock.monotonic_s())
         self.changed.set()
+
+
+def _client_of(flow: Flow) -> tuple[str, str] | None:
+    """Returns what identifies the client of a flow: its name, or None for all components of the cluster."""
+    is_component = flow.schema.name in defaults.COMPONENT_SCHEMAS or flow.key == _CLOUD_CONTROLLERS
+    return None if is_component else flow.name
 
 
 def _wake(turn: asyncio.Future[None]) -> None:
