@@ -40,6 +40,7 @@ Handler = Callable[[str, Any, Any], None]
 
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
+_PAGE_OBJECTS = 2000  # A larger response would block the API server and this process for too long.
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,6 +257,7 @@ class Informer(Generic[T]):
             namespace=self._namespace,
             label_selector=self._label_selector,
             field_selector=self._field_selector,
+            page_size=_PAGE_OBJECTS,
         )
         if listed.revision < self.revision:
             # This happens when etcd was restored from an old backup, or a cache in front of it is stale.

@@ -7,9 +7,38 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.control.apiserver.reads.kind_cache import KindCache
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
+from minik8s.control.apiserver.reads.watchers import CachedObject
+from minik8s.control.apiserver.resources.pod import PODS
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.reads.clients import Client, take
+
+
+def cached_pod(name, node, namespace="default"):
+    return CachedObject(namespace, name, {}, {"spec.nodeName": node}, b"", 1)
+
+
+def test_the_pods_of_a_node_and_a_pod_by_name_are_found_without_the_others():
+    pods = KindCache(PODS, 10)
+    for revision, (name, node) in enumerate([("b", ""), ("b", "n1"), ("a", "n1"), ("c", "n2"), ("d", "n1")], 1):
+        pods.apply(f"default/{name}", cached_pod(name, node), revision)
+    pods.apply("default/d", None, 6)
+    pods.put("other/a", cached_pod("a", "n2", "other"))
+    assert [pod.name for pod in pods.select("", ("spec.nodeName", "n1"))] == ["a", "b"]
+    assert [pod.namespace for pod in pods.select("", ("spec.nodeName", "n2"))] == ["default", "other"]
+    assert [pod.namespace for pod in pods.select("other", ("metadata.name", "a"))] == ["other"]
+    assert [pods.count(namespace) for namespace in ("", "default", "other", "none")] == [4, 3, 1, 0]
+
+
+def test_a_large_kind_keeps_more_changes():
+    pods = KindCache(PODS, 10)
+    for revision in range(1, 101):
+        pods.apply(f"default/{revision}", cached_pod(str(revision), ""), revision)
+    assert (len(pods.since(75)), pods.oldest) == (25, 75)
+    for revision in range(101, 201):
+        pods.apply(f"default/{revision - 100}", None, revision)
+    assert len(pods.history) == 10
 
 
 @scenario

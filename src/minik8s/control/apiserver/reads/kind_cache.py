@@ -19,6 +19,8 @@ from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
 
+_OBJECTS_PER_CHANGE = 4  # A large kind keeps one change for so many objects.
+
 _decode_json = msgspec.json.Decoder().decode
 
 
@@ -33,17 +35,33 @@ class KindCache:
         self.oldest = 0  # every change after this revision is in `history`
         self.watchers = WatcherIndex()
         self._history_changes = history_changes
+        self._keys_by_node: dict[str, set[str]] = {}
 
-    def select(self, namespace: str) -> Iterable[CachedObject]:
-        """Returns the objects of a namespace (all if empty), sorted by key. Raises StatusError InternalError."""
+    def select(self, namespace: str, exact: tuple[str, str] | None = None) -> Iterable[CachedObject]:
+        """Returns the objects of a namespace (all if empty), sorted by key. Raises StatusError InternalError.
+
+        With `exact`, a field and its value, the result may be any superset of the objects that have this value.
+        """
         for key in self.unreadable:  # As upstream: a list fails rather than omit objects.
             if key.startswith(f"{namespace}/" if namespace else ""):
                 raise self._is_unreadable(key)
+        match exact:
+            case "spec.nodeName", node if not self.resource.custom:
+                return [self.entries[key] for key in sorted(self._keys_by_node.get(node, ()))]
+            case "metadata.name", name if namespace or not self.resource.namespaced:
+                entry = self.entries.get(f"{namespace}/{name}" if self.resource.namespaced else name)
+                return [entry] if entry else []
         if not namespace:
             return self.entries.values()
         # "0" follows "/": the half-open range holds exactly the keys that begin with `namespace/`.
         keys = self.entries.irange(f"{namespace}/", f"{namespace}0", inclusive=(True, False))
         return (self.entries[key] for key in keys)
+
+    def count(self, namespace: str) -> int:
+        """Returns the number of objects in a namespace (all if empty)."""
+        if not namespace:
+            return len(self.entries)
+        return int(self.entries.bisect_left(f"{namespace}0") - self.entries.bisect_left(f"{namespace}/"))
 
     def find(self, namespace: str, name: str) -> CachedObject | None:
         """Returns one object. Raises StatusError InternalError if its stored value cannot be decoded."""
@@ -83,18 +101,36 @@ class KindCache:
 
     def apply(self, key: str, entry: CachedObject | None, revision: int) -> None:
         """Records one change, and sends it to the watches that it may concern."""
+        before = self.put(key, entry)
+        if before is None and entry is None:
+            return
+        change = ObjectChange(revision, entry, before)
+        self.history.append(change)
+        # The longer a list takes, the more changes its client needs when it starts to watch.
+        while len(self.history) > max(self._history_changes, len(self.entries) // _OBJECTS_PER_CHANGE):
+            self.oldest = self.history.popleft().revision
+        self.watchers.deliver(change)
+
+    def put(self, key: str, entry: CachedObject | None) -> CachedObject | None:
+        """Stores or removes an object without recording a change. Returns its previous state."""
         before = self.entries.get(key)
         if entry is None:
             self.entries.pop(key, None)
         else:
             self.entries[key] = entry
-        if before is None and entry is None:
-            return
-        change = ObjectChange(revision, entry, before)
-        self.history.append(change)
-        if len(self.history) > self._history_changes:
-            self.oldest = self.history.popleft().revision
-        self.watchers.deliver(change)
+        old_node, new_node = _node_of(before), _node_of(entry)
+        if old_node != new_node:
+            if old_node:
+                self._keys_by_node[old_node].remove(key)
+                if not self._keys_by_node[old_node]:
+                    del self._keys_by_node[old_node]
+            if new_node:
+                self._keys_by_node.setdefault(new_node, set()).add(key)
+        return before
+
+
+def _node_of(entry: CachedObject | None) -> str:
+    return entry.fields.get("spec.nodeName", "") if entry else ""
 
 
 def entry_of(

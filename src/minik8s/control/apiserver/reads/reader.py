@@ -7,6 +7,7 @@ does not catch up in time. Watches are served from the cache.
 """
 
 import asyncio
+import itertools
 import random
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -195,20 +196,22 @@ class Reader:
             raise errors.service_unavailable("the apiserver has not read the store yet") from None
 
     def _select(self, kind: KindCache, selection: WatchSelection) -> Iterable[CachedObject]:
-        return (entry for entry in kind.select(selection.namespace) if selection.matches(entry))
+        return (entry for entry in kind.select(selection.namespace, selection.exact) if selection.matches(entry))
 
     async def _list_cache(self, resource: Resource, selection: WatchSelection, limit: int) -> Response:
         is_whole = selection == WatchSelection(selection.namespace, has_bare_items=selection.has_bare_items)
         if is_whole and not limit and not resource.custom:  # Those of custom kinds change with their definition.
             return await self._whole_list(resource, selection)
-        entries = list(self._select(self._cache.kind(resource), selection))
+        kind = self._cache.kind(resource)
+        count_max = limit + 1 if 0 < limit < len(kind.entries) else None  # One more shows that another page follows.
+        entries = list(itertools.islice(self._select(kind, selection), count_max))
         revision = self._cache.revision
         bodies = [entry.body for entry in (entries[:limit] if limit else entries)]
         if len(bodies) == len(entries):
             return await _list_answer(resource, selection, bodies, revision)
         last = entries[limit - 1]
         token = ContinueToken(revision, f"{last.namespace}/{last.name}" if resource.namespaced else last.name)
-        remaining = 0 if _is_selective(selection) else len(entries) - limit
+        remaining = 0 if _is_selective(selection) else kind.count(selection.namespace) - limit
         return await _list_answer(resource, selection, bodies, revision, token, remaining)
 
     async def _whole_list(self, resource: Resource, selection: WatchSelection) -> Response:

@@ -43,7 +43,7 @@ log = get_logger(__name__)
 class WatchCacheConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The sizes and intervals of a WatchCache."""
 
-    history_changes: int = 2048  # per kind; a watch from before them reads the history of the store
+    history_changes: int = 2048  # per kind, at least; a watch from before them reads the history of the store
     page_objects: int = 2000  # read at once while filling
     bookmark_interval_s: float = 60.0
     progress_interval_s: float = 0.1  # between progress requests while a caller waits for a revision
@@ -194,7 +194,7 @@ class WatchCache:
             start = response.kvs[-1].key + b"\0"
         self._reset(revision)
         for kind, key, entry in entries:
-            self._kinds[kind.resource.storage_prefix].entries[key] = entry
+            self._kinds[kind.resource.storage_prefix].put(key, entry)
         for kind, key in unreadable:
             self._kinds[kind.resource.storage_prefix].unreadable.add(key)
         self._advance(revision)
