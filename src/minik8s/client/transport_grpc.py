@@ -86,7 +86,7 @@ class GrpcTransport:
         left_s = self._timeout_s
         while True:
             try:
-                channel = await self._next(left_s)
+                channel = self._ready() or await self._next(left_s)
                 answer = api_pb2.Response.FromString(
                     await channel.call(path, message, timeout_s=left_s, metadata=self._metadata)
                 )

@@ -128,7 +128,8 @@ class GrpcServer:
         return UnaryMethod(call)
 
     async def _answer(self, request: Request, stream: ServerCall) -> Response:
-        async with self._serving(request, stream) as (user, exchange):
+        user, serving = await self._authenticate(request, stream)
+        async with serving as exchange:
             exchange.received(request)
             response = await self._api.as_user(user).call(request)
             exchange.answered(response.code, response.body)
@@ -141,7 +142,8 @@ class GrpcServer:
             return
         request = _request(decoded(wire.WatchRequest, opening).open, "watch", stream)
         try:
-            async with self._serving(request, stream) as (user, exchange):
+            user, serving = await self._authenticate(request, stream)
+            async with serving as exchange:
                 watcher = await self._api.as_user(user).watch(request)
                 exchange.started(200)
                 sent = self._calls.metrics.watch_events.labels(request.group, request.version, request.resource)
@@ -159,9 +161,10 @@ class GrpcServer:
         except StatusError as error:
             raise _failure(error) from error
 
-    @contextlib.asynccontextmanager
-    async def _serving(self, request: Request, stream: ServerCall) -> AsyncIterator[tuple[User, RequestContext]]:
-        """Authenticates a call, and runs the block within its limits, metrics and audit. Raises StatusError."""
+    async def _authenticate(
+        self, request: Request, stream: ServerCall
+    ) -> tuple[User, contextlib.AbstractAsyncContextManager[RequestContext]]:
+        """Returns the user of a call, and the context that applies limits, metrics and audit. Raises StatusError."""
         origin = Origin(f"/{SERVICE}/{request.verb}", (stream.peer_host,), request.user_agent)
         audit_id = ids.new_uuid(self._rng)
         try:
@@ -171,8 +174,7 @@ class GrpcServer:
             raise
         intent = of_request(user, request)
         flow = self._calls.flow_of(intent, request)
-        async with self._calls.serving(intent, request, origin, audit_id, flow=flow) as exchange:
-            yield user, exchange
+        return user, self._calls.serving(intent, request, origin, audit_id, flow=flow)
 
 
 async def _reflect(stream: ServerCall) -> None:

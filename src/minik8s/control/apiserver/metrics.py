@@ -2,15 +2,15 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from minik8s.api.request import APPLY_PATCH, Request
+from minik8s.kit.process.durations import DurationHistogram
 
 _PLACE = ("verb", "dry_run", "group", "version", "resource", "subresource", "scope", "component")
 _SECONDS = (0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60)
-_STORE_SECONDS = (0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60)
 _VERBS = {"create": "POST", "update": "PUT", "deletecollection": "DELETECOLLECTION"}
 _CONNECTED = frozenset({"attach", "exec", "portforward", "proxy"})  # whatever the method
 
@@ -26,16 +26,15 @@ class Metrics:
     def __init__(self, registry: CollectorRegistry, serves: Serves) -> None:
         self._serves = serves
         self._total = Counter("apiserver_request_total", "Completed requests.", (*_PLACE, "code"), registry=registry)
-        self._seconds = Histogram(
+        self._seconds = DurationHistogram(
             "apiserver_request_duration_seconds",
             "Response time, without long-running requests.",
             _PLACE,
-            buckets=_SECONDS,
+            buckets_s=_SECONDS,
             registry=registry,
         )
         # Looking up a series by its labels is slow, and there are few series.
         self._totals: dict[tuple[tuple[str, ...], int], Counter] = {}
-        self._timers: dict[tuple[str, ...], Histogram] = {}
         self._long_running = Gauge(
             "apiserver_longrunning_requests",
             "Open watches, logs and other long-running requests.",
@@ -54,11 +53,11 @@ class Metrics:
             ("group", "version", "resource"),
             registry=registry,
         )
-        self.store_seconds = Histogram(
+        self.store_seconds = DurationHistogram(
             "etcd_request_duration_seconds",
             "Response time of the store.",
             ("operation", "type"),
-            buckets=_STORE_SECONDS,
+            buckets_s=_SECONDS,
             registry=registry,
         )
         self.store_errors = Counter(
@@ -76,10 +75,7 @@ class Metrics:
             total = self._totals[place, code] = self._total.labels(*place, str(code))
         total.inc()
         if seconds is not None:
-            timer = self._timers.get(place)
-            if timer is None:
-                timer = self._timers[place] = self._seconds.labels(*place)
-            timer.observe(seconds)
+            self._seconds.observe(place, seconds)
 
     def terminated(self, request: Request | None, code: int) -> None:
         """Counts a request that the server rejected or ended."""
@@ -101,7 +97,7 @@ class Metrics:
         scope = "resource" if request.name else ("namespace" if request.namespace else "cluster")
         named = (request.group, request.version, request.resource, request.subresource, scope)
         place = (verb, dry_run, *named, "apiserver")
-        if place not in self._timers and not self._serves(request):
+        if place not in self._seconds and not self._serves(request):
             return (verb, dry_run, "", "", "", "", "", "apiserver")
         return place
 

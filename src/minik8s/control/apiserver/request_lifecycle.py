@@ -168,9 +168,16 @@ class RequestLifecycle:
                 with self._long(request):
                     yield exchange
             else:
-                with self._admitted(intent, request):
-                    async with self._timed(request, timeout):
+                kind = self._admit(intent, request)
+                try:
+                    async with asyncio.timeout(self._limit_s(request, timeout)) as timer:
                         yield exchange
+                except TimeoutError:
+                    if not timer.expired():
+                        raise
+                    raise self._timed_out(request) from None
+                finally:
+                    self.in_flight.request_ended(kind)
         except StatusError as error:
             if flow and not (ticket and ticket.runs):
                 self.metrics.terminated(request, error.code)
@@ -226,32 +233,24 @@ class RequestLifecycle:
         finally:
             self.long_running -= 1
 
-    @contextlib.contextmanager
-    def _admitted(self, intent: Attributes, request: Request | None) -> Iterator[None]:
+    def _admit(self, intent: Attributes, request: Request | None) -> str:
+        """Counts a request as in flight, and returns its kind. Raises StatusError TooManyRequests."""
         try:
-            kind = self.in_flight.admit(intent.user, intent.verb)
+            return self.in_flight.admit(intent.user, intent.verb)
         except StatusError as error:
             self.metrics.terminated(request, error.code)
             raise
-        try:
-            yield
-        finally:
-            self.in_flight.request_ended(kind)
 
-    @contextlib.asynccontextmanager
-    async def _timed(self, request: Request | None, timeout: str) -> AsyncIterator[None]:
-        requested = request.query.get("timeout", "") if request else timeout
+    def _limit_s(self, request: Request | None, timeout: str) -> float:
+        """Returns how long a request may take. Raises StatusError BadRequest."""
         limit_s = self._config.request_timeout_s
-        limit_s = min(limit_s, parse_timeout(requested) or limit_s)
-        try:
-            async with asyncio.timeout(limit_s) as timer:
-                yield
-        except TimeoutError:
-            if not timer.expired():
-                raise
-            self.metrics.terminated(request, 504)
-            why = "request did not complete within requested timeout - context deadline exceeded"
-            raise errors.timeout(f"Timeout: {why}", retry_after_s=0) from None
+        requested = request.query.get("timeout", "") if request else timeout
+        return min(limit_s, parse_timeout(requested) or limit_s)
+
+    def _timed_out(self, request: Request | None) -> StatusError:
+        self.metrics.terminated(request, 504)
+        why = "request did not complete within requested timeout - context deadline exceeded"
+        return errors.timeout(f"Timeout: {why}", retry_after_s=0)
 
 
 def is_long_running(request: Request | None) -> bool:

@@ -30,7 +30,7 @@ from minik8s.kit.rpc.status import CallNotProcessed, StatusCode
 
 Metadata = Sequence[tuple[str, str]]
 
-_BLOCKS_MAX = 256
+_BLOCKS_MAX = 4096  # A thousand simulated nodes share a channel, each with its own headers.
 _CONNECTING_MAX = 32
 _connecting: WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Semaphore] = WeakKeyDictionary()
 """Limits how many connections a process establishes at the same time. The time to connect begins when it is their turn.

@@ -51,14 +51,14 @@ class FrameReader:
         data = self._input + data if self._input else data
         start, end = 0, len(data)
         while end - start >= frames.HEADER_BYTES:
-            length = int.from_bytes(data[start : start + 3], "big")
+            length_and_kind, flags, stream_id = frames.HEADER.unpack_from(data, start)
+            length = length_and_kind >> 8
             if length > frames.FRAME_BYTES_MAX:
                 raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes")
             next_start = start + frames.HEADER_BYTES + length
             if next_start > end:
                 break
-            kind, flags = data[start + 3], data[start + 4]
-            stream_id = int.from_bytes(data[start + 5 : start + 9], "big") & frames.WINDOW_MAX
+            kind, stream_id = length_and_kind & 0xFF, stream_id & frames.WINDOW_MAX
             payload = data[start + 9 : next_start]
             start = next_start
             if kind == frames.HEADERS or kind == frames.CONTINUATION or self._block:

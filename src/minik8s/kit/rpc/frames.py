@@ -1,9 +1,12 @@
 """The HTTP/2 frame format (RFC 9113 §4, §6): constants, functions that encode frames, and parsers of payloads. Pure."""
 
 from enum import IntEnum
+from struct import Struct
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-HEADER_BYTES = 9
+HEADER = Struct(">IBI")
+"""The header of a frame: the length of its payload with its type in the lowest byte, its flags, and its stream."""
+HEADER_BYTES = HEADER.size
 FRAME_BYTES_MAX = 16_384  # the limit of a payload, unless the peer's settings allow more
 WINDOW_MAX = (1 << 31) - 1
 WINDOW_DEFAULT = 65_535
@@ -45,7 +48,7 @@ class ConnectionFault(Exception):
 
 def frame(kind: int, flags: int, stream_id: int, payload: bytes = b"") -> bytes:
     """Encodes a frame."""
-    return b"%b%c%c%b%b" % (len(payload).to_bytes(3, "big"), kind, flags, stream_id.to_bytes(4, "big"), payload)
+    return HEADER.pack(len(payload) << 8 | kind, flags, stream_id) + payload
 
 
 def header_frames(flags: int, stream_id: int, block: bytes) -> bytes:

@@ -14,7 +14,8 @@ from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
 HEADER_LIST_BYTES_MAX = 16_384  # the limit for requests
 ANSWER_LIST_BYTES_MAX = 16 << 20  # the limit of grpc-go's clients, as error details can be large
 _REMEMBERED_BYTES_MAX = 4096  # the largest block that is cached
-_REMEMBERED_MAX = 64
+_CACHE_BYTES_MAX = 8 << 20  # for one connection; enough for a thousand simulated nodes that share it
+_FIELD_BYTES = 200  # the memory of a decoded field, without its text
 
 Meaning = TypeVar("Meaning")
 Fields = list[tuple[str, str]]
@@ -28,6 +29,7 @@ class HeaderDecoder(Generic[Meaning]):
         self._read = read
         self._decoder = hpack.Decoder(max_header_list_size=list_bytes_max)
         self._remembered: dict[bytes, Meaning] = {}
+        self._cache_bytes = 0
 
     def decode(self, block: bytes) -> Meaning:
         """Returns the parsed header block.
@@ -37,17 +39,23 @@ class HeaderDecoder(Generic[Meaning]):
         if meaning := self._remembered.get(block):
             return meaning
         newest, size = self._table()
-        meaning = self._read(self._fields(block))
-        if (after := self._table())[0] is not newest or after[1] != size:
-            self._remembered.clear()
-        elif len(self._remembered) < _REMEMBERED_MAX and len(block) <= _REMEMBERED_BYTES_MAX:
+        fields = self._fields(block)
+        meaning = self._read(fields)
+        if (after := self._table())[0] is not newest or after[1] != size or self._cache_bytes > _CACHE_BYTES_MAX:
+            self._clear()
+        elif len(block) <= _REMEMBERED_BYTES_MAX:
             self._remembered[block] = meaning
+            self._cache_bytes += len(block) + sum(len(name) + len(value) + _FIELD_BYTES for name, value in fields)
         return meaning
 
     def skip(self, block: bytes) -> None:
         """Decodes a block that is not needed, as it may change the table. Raises ConnectionFault."""
-        self._remembered.clear()
+        self._clear()
         self._fields(block)
+
+    def _clear(self) -> None:
+        self._remembered.clear()
+        self._cache_bytes = 0
 
     def _fields(self, block: bytes) -> Fields:
         try:

@@ -8,6 +8,7 @@ import base64
 import binascii
 import math
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -73,7 +74,12 @@ def timeout(timeout_s: float) -> bytes:
 
     It is rounded up to tenths of a second; the client itself uses the exact time.
     """
-    return literal(b"grpc-timeout", b"%dm" % min(math.ceil(timeout_s * 10) * 100, 10**_TIMEOUT_DIGITS_MAX - 1))
+    return _timeout_field(math.ceil(timeout_s * 10))
+
+
+@lru_cache(maxsize=256)
+def _timeout_field(tenths: int) -> bytes:
+    return literal(b"grpc-timeout", b"%dm" % min(tenths * 100, 10**_TIMEOUT_DIGITS_MAX - 1))
 
 
 class ResponseHead(msgspec.Struct, frozen=True):

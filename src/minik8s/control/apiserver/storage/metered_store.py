@@ -1,7 +1,6 @@
 """Measures the duration of store requests for the metrics."""
 
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
 from typing import Any
 
 from minik8s.control.apiserver.metrics import Metrics
@@ -9,8 +8,6 @@ from minik8s.control.apiserver.storage.store import Store, StoreError, StoreWatc
 from minik8s.control.apiserver.storage.stored_object import ROOT
 from minik8s.kit.time.clock import Clock
 from minik8s.wire.etcd import rpc_pb2 as rpc
-
-_SERIES_KEPT_MAX = 1024
 
 
 class MeteredStore:
@@ -20,7 +17,6 @@ class MeteredStore:
         self._store = store
         self._metrics = metrics
         self._clock = clock
-        self._timer = lru_cache(_SERIES_KEPT_MAX)(metrics.store_seconds.labels)  # Avoids slow lookups of series.
         self.close = store.close
         self.lease_grant = store.lease_grant
         self.status = store.status
@@ -55,7 +51,7 @@ class MeteredStore:
             self._metrics.store_errors.labels(*labels).inc()
             raise
         finally:
-            self._timer(*labels).observe(self._clock.monotonic_s() - started_s)
+            self._metrics.store_seconds.observe(labels, self._clock.monotonic_s() - started_s)
 
 
 def _type(key: bytes) -> str:

@@ -2,12 +2,14 @@
 
 import re
 from collections.abc import Iterable, Iterator
+from functools import cache
 from typing import Any
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import document_of
+from minik8s.kit.process.durations import DurationHistogram
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 
@@ -59,39 +61,32 @@ class KubeletMetrics:
         self._terminated = Counter(
             "kubelet_terminated_containers", "Cumulative number of container terminations.", labels, registry=registry
         )
-        self._starts = Histogram(
+        self._starts = DurationHistogram(
             "kubelet_pod_start_duration_seconds",
             "Duration in seconds from kubelet seeing a pod for the first time to the pod starting to run",
-            buckets=_START_BUCKETS_S,
+            (),
+            buckets_s=_START_BUCKETS_S,
             registry=registry,
         )
         call = ["operation_type"]
-        self._calls = Counter(
-            "kubelet_runtime_operations", "Cumulative number of runtime operations.", call, registry=registry
-        )
         self._failures = Counter(
             "kubelet_runtime_operations_errors",
             "Cumulative number of runtime operation errors.",
             call,
             registry=registry,
         )
-        self._operations: dict[str, tuple[Counter, Histogram]] = {}  # the metrics of each type of request
-        self._durations = Histogram(
+        self._durations = DurationHistogram(
             "kubelet_runtime_operations_duration_seconds",
             "Duration in seconds of runtime operations.",
             call,
-            buckets=_CALL_BUCKETS_S,
+            buckets_s=_CALL_BUCKETS_S,
             registry=registry,
+            counter=("kubelet_runtime_operations", "Cumulative number of runtime operations."),
         )
 
     def called(self, request: str, duration_s: float, has_failed: bool) -> None:
         """Counts a runtime call by the type of its request, such as RunPodSandboxRequest."""
-        if (known := self._operations.get(request)) is None:
-            operation = operation_type(request)
-            known = self._operations[request] = (self._calls.labels(operation), self._durations.labels(operation))
-        calls, durations = known
-        calls.inc()
-        durations.observe(duration_s)
+        self._durations.observe((operation_type(request),), duration_s)
         if has_failed:
             self._failures.labels(operation_type(request)).inc()
 
@@ -104,7 +99,7 @@ class KubeletMetrics:
         for type_, exit_code, reason in terminations(old, new):
             self._terminated.labels(type_, exit_code, reason).inc()
         if old.get("phase", "Pending") == "Pending" and new["phase"] == "Running":
-            self._starts.observe(age_s)
+            self._starts.observe((), age_s)
 
 
 class _Measured:
@@ -136,6 +131,7 @@ def terminations(old: Document, new: Document) -> Iterator[tuple[str, str, str]]
                 yield type_, str(end["exitCode"]), end.get("reason") or ""
 
 
+@cache
 def operation_type(request: str) -> str:
     """Returns the metric's label for a request type: `run_podsandbox` for RunPodSandboxRequest. Pure."""
     name = request.removesuffix("Request").replace("PodSandbox", "Podsandbox")
