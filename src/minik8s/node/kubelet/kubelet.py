@@ -52,7 +52,7 @@ from minik8s.node.kubelet.logs.log_rotation import LogPolicy, LogRotation
 from minik8s.node.kubelet.node import apparmor, machine_facts, pressure
 from minik8s.node.kubelet.node.certificates import Rotation
 from minik8s.node.kubelet.node.eviction import EvictionManager, EvictionPolicy
-from minik8s.node.kubelet.node.heartbeat import Heartbeat
+from minik8s.node.kubelet.node.heartbeat import LEASE_DURATION_S, Heartbeat
 from minik8s.node.kubelet.node.node import HostFacts
 from minik8s.node.kubelet.node.pod_admission import PodAdmission
 from minik8s.node.kubelet.pods.cgroups import Driver, PodCgroups
@@ -64,7 +64,7 @@ from minik8s.node.kubelet.pods.manifest import mirrored
 from minik8s.node.kubelet.pods.mirrors import MirrorReporter, Mirrors
 from minik8s.node.kubelet.pods.pod_worker import RUNTIME_RETRY_S, PodWorker
 from minik8s.node.kubelet.pods.simulated_events import SimulatedEvents
-from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
+from minik8s.node.kubelet.pods.simulated_pods import SIMULATED_PODS, simulated_pod
 from minik8s.node.kubelet.pods.static_pods import StaticPods
 from minik8s.node.kubelet.pods.status_manager import SIMULATED_STARTING_S, STARTING_S, StatusManager, StatusReporter
 from minik8s.node.kubelet.probes.handlers import Handlers
@@ -126,6 +126,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     rotated: Mapping[Path, CertificateSpec] = msgspec.field(
         default_factory=dict
     )  # certificates to renew: PEM files that also contain the key
+    lease_duration_s: int = LEASE_DURATION_S  # of the node's Lease
 
 
 class Kubelet:
@@ -154,7 +155,8 @@ class Kubelet:
         self._handlers = Handlers(self._cri)
         name = self._machine.name
         selector = f"spec.nodeName={name}"
-        self._pods = Informer(client, PODS, field_selector=selector, clock=clock, rng=rng)
+        pods = SIMULATED_PODS if config.has_fake_runtime else PODS
+        self._pods = Informer(client, pods, field_selector=selector, clock=clock, rng=rng)
         self._node = Informer(client, NODES, field_selector=f"metadata.name={name}", clock=clock, rng=rng)
         self._services = Informer(client, SERVICES, clock=clock, rng=rng)
         recorder = SimulatedEvents if config.has_fake_runtime else EventRecorder
@@ -165,6 +167,8 @@ class Kubelet:
         self._heartbeat = Heartbeat(
             self._machine,
             plugins=self._plugins,
+            lease_duration_s=config.lease_duration_s,
+            is_simulated=config.has_fake_runtime,
             client=client,
             cri=self._cri,
             node=lambda: self._node.get(name),
@@ -492,7 +496,8 @@ class Kubelet:
             await worker.run()
         finally:
             self._workers.pop(worker.uid, None)
-            self._statics.ended(worker.uid)
-            self._mirrors.forget(worker.uid)
+            if worker.uid in self._statics.pods:
+                self._statics.ended(worker.uid)
+                self._mirrors.forget(worker.uid)
         if pod := worker.returned:
             self._worker(worker.uid).update(pod)

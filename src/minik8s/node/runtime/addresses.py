@@ -2,10 +2,12 @@
 
 import ipaddress
 from collections.abc import Container
+from functools import lru_cache
 
 from minik8s.node.runtime.errors import RuntimeFault, invalid
 
 
+@lru_cache(maxsize=4096)
 def parse_cidr(text: str) -> ipaddress.IPv4Network:
     """Parses the node's pod CIDR. Raises RuntimeFault unless it is an IPv4 network with at least four addresses."""
     try:

@@ -15,6 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.container_output import ContainerOutput
@@ -57,7 +58,7 @@ class Container:
         self.record = record
         self.config = cri.ContainerConfig.FromString(record.config)
         self.home = state.container_directory(record.id)
-        self.exited = asyncio.Event()
+        self.exited = CompactEvent()
         self.outputs: dict[str, ContainerOutput] = {}
         """The outputs of the running program: stdout and stderr; only stdout on a terminal."""
         self.written: tuple[int, DiskUsage] | None = None

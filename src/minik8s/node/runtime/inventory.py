@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from minik8s.node.runtime import id_prefixes
 from minik8s.node.runtime.container import Container
@@ -9,13 +10,43 @@ from minik8s.node.runtime.errors import not_found, not_now
 from minik8s.node.runtime.sandbox import Sandbox
 from minik8s.wire.cri import api_pb2 as cri
 
+_POD_UID = "io.kubernetes.pod.uid"  # Kubelets select the sandboxes of a pod by this label.
+
+T = TypeVar("T")
+
 
 @dataclass(slots=True)
 class Inventory:
-    """All sandboxes and containers of a runtime by ID. Methods raise RuntimeFault."""
+    """All sandboxes and containers of a runtime by ID. Only its methods change them. Methods raise RuntimeFault."""
 
     sandboxes: dict[str, Sandbox] = field(default_factory=dict)
     containers: dict[str, Container] = field(default_factory=dict)
+    _sandboxes_by_uid: dict[str, list[Sandbox]] = field(default_factory=dict)  # by the label with the pod's uid
+    _containers_by_sandbox: dict[str, list[Container]] = field(default_factory=dict)
+
+    def add_sandbox(self, sandbox: Sandbox) -> None:
+        """Adds a sandbox with a new ID."""
+        self.sandboxes[sandbox.record.id] = sandbox
+        self._sandboxes_by_uid.setdefault(sandbox.labels.get(_POD_UID, ""), []).append(sandbox)
+
+    def remove_sandbox(self, sandbox: Sandbox) -> bool:
+        """Removes a sandbox. Returns False if it was removed before."""
+        if self.sandboxes.pop(sandbox.record.id, None) is None:
+            return False
+        _remove(self._sandboxes_by_uid, sandbox.labels.get(_POD_UID, ""), sandbox)
+        return True
+
+    def add_container(self, container: Container) -> None:
+        """Adds a container with a new ID."""
+        self.containers[container.record.id] = container
+        self._containers_by_sandbox.setdefault(container.record.sandbox_id, []).append(container)
+
+    def remove_container(self, container: Container) -> bool:
+        """Removes a container. Returns False if it was removed before."""
+        if self.containers.pop(container.record.id, None) is None:
+            return False
+        _remove(self._containers_by_sandbox, container.record.sandbox_id, container)
+        return True
 
     def find_sandbox(self, prefix: str) -> Sandbox | None:
         """Returns a sandbox by ID or prefix; None if it does not exist."""
@@ -46,16 +77,13 @@ class Inventory:
 
     def members(self, sandbox_id: str) -> list[Container]:
         """Returns the containers of a sandbox."""
-        return [container for container in self.containers.values() if container.record.sandbox_id == sandbox_id]
+        return list(self._containers_by_sandbox.get(sandbox_id, ()))
 
     def select_sandboxes(self, filter_: cri.PodSandboxFilter | cri.PodSandboxStatsFilter) -> list[Sandbox]:
         """Returns the sandboxes that match the ID and labels of a filter, in any state."""
         name, selector = id_prefixes.selected(filter_.id, self.sandboxes), dict(filter_.label_selector)
-        return [
-            sandbox
-            for sandbox in self.sandboxes.values()
-            if name in ("", sandbox.record.id) and _selects(selector, sandbox.labels)
-        ]
+        sandboxes = self._sandboxes_by_uid.get(uid, ()) if (uid := selector.get(_POD_UID)) else self.sandboxes.values()
+        return [each for each in sandboxes if name in ("", each.record.id) and _selects(selector, each.labels)]
 
     def select_containers(self, filter_: cri.ContainerFilter) -> list[Container]:
         """Returns the containers that match a filter."""
@@ -69,6 +97,12 @@ class Inventory:
             and (not filter_.HasField("state") or container.summary().state == filter_.state.state)
             and _selects(selector, container.config.labels)
         ]
+
+
+def _remove(index: dict[str, list[T]], key: str, member: T) -> None:
+    index[key].remove(member)
+    if not index[key]:
+        del index[key]
 
 
 def _selects(selector: Mapping[str, str], labels: Mapping[str, str]) -> bool:

@@ -40,7 +40,7 @@ class RuntimeJournal(State):
         self._path = root / "journal"
         self._fd = -1
         self._count = 0  # of entries in the file
-        self._live: dict[str, bytes] = {}  # the newest entry of each record by id; "": of the network
+        self._live: dict[str, _Entry] = {}  # the newest entry of each record by id; "": of the network
 
     def save_sandbox(self, record: SandboxRecord) -> None:
         self._write(record.id, _Entry(sandbox=record))
@@ -72,16 +72,16 @@ class RuntimeJournal(State):
 
     def _entries(self) -> list[_Entry]:
         self._open()
-        return [msgspec.json.decode(entry, type=_Entry) for entry in self._live.values()]
+        return list(self._live.values())
 
     def _open(self) -> None:
         """Reads the file, and rewrites it without outdated entries."""
         if self._fd >= 0:
             return
         if not self._path.exists():
-            self._live = {record.id: _encoded(_Entry(sandbox=record)) for record in super().sandboxes()}
-            self._live |= {record.id: _encoded(_Entry(container=record)) for record in super().containers()}
-            self._live[""] = _encoded(_Entry(network=super().network()))
+            self._live = {record.id: _Entry(sandbox=record) for record in super().sandboxes()}
+            self._live |= {record.id: _Entry(container=record) for record in super().containers()}
+            self._live[""] = _Entry(network=super().network())
         else:
             for line in self._path.read_bytes().splitlines():
                 try:
@@ -92,7 +92,7 @@ class RuntimeJournal(State):
                 if entry.gone:
                     self._live.pop(entry.gone, None)
                 else:
-                    self._live[record.id if record else ""] = line
+                    self._live[record.id if record else ""] = entry
         self._rewrite()
 
     def _rewrite(self) -> None:
@@ -100,7 +100,7 @@ class RuntimeJournal(State):
         scratch = self._path.with_suffix(".new")
         fd = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND | os.O_CLOEXEC, 0o600)
         try:
-            _write_all(fd, b"\n".join(self._live.values()))
+            _write_all(fd, b"\n".join(map(_encoded, self._live.values())))
         except OSError:
             os.close(fd)
             raise
@@ -112,8 +112,8 @@ class RuntimeJournal(State):
     def _write(self, name: str, entry: _Entry) -> None:
         """Store an entry under the id of its record. Raises OSError."""
         self._open()
-        self._live[name] = _encoded(entry)
-        self._append(self._live[name])
+        self._live[name] = entry
+        self._append(_encoded(entry))
 
     def _drop(self, name: str) -> None:
         self._open()

@@ -14,7 +14,8 @@ class Sandbox:
         self.record = record
         self.config = cri.PodSandboxConfig.FromString(record.config)
         self.labels = dict(self.config.labels)
-        self._status: tuple[tuple[bool, str, tuple[str, ...]], cri.PodSandboxStatus] | None = None
+        self.uid = self.config.metadata.uid
+        self._status: tuple[tuple[bool, str, tuple[str, ...]], bytes] | None = None  # encoded, which is smaller
         self.starting: asyncio.Future[Sequence[str]] | None = None
         """The running start. It continues if its caller disconnects, and must end before the sandbox is stopped."""
         self.is_ending = False
@@ -24,16 +25,15 @@ class Sandbox:
 
     @property
     def state(self) -> "cri.PodSandboxState":
-        ready = self.record.ready
-        return cri.PodSandboxState.SANDBOX_READY if ready else cri.PodSandboxState.SANDBOX_NOTREADY
+        return cri.SANDBOX_READY if self.record.ready else cri.SANDBOX_NOTREADY
 
     def status(self) -> cri.PodSandboxStatus:
-        """Returns the sandbox as in the response to PodSandboxStatus. Do not modify it: it is built once per state."""
+        """Returns the sandbox as in the response to PodSandboxStatus."""
         record = self.record
         state = (record.ready, record.ip, record.additional_ips)
         if self._status is None or self._status[0] != state:
-            self._status = state, self._new_status()
-        return self._status[1]
+            self._status = state, self._new_status().SerializeToString()
+        return cri.PodSandboxStatus.FromString(self._status[1])
 
     def _new_status(self) -> cri.PodSandboxStatus:
         return cri.PodSandboxStatus(

@@ -6,16 +6,17 @@ On SIGTERM it stops all containers. If it is killed, they continue to run, and t
 import asyncio
 import contextlib
 import fcntl
-import inspect
 import os
 import random
 import socket
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import msgspec
 from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from prometheus_client import CollectorRegistry, Counter
 
@@ -134,10 +135,15 @@ class RuntimeServer:
         return functions
 
     def _direct(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Callable[[Any], Any]:
+        operation = method.name
+
         async def answer(request: Any) -> Any:
-            with self._counted(method.name):
+            self._count(operation)
+            try:
                 result = call(request)
-                return await result if inspect.isawaitable(result) else result
+                return result if isinstance(result, Message) else await result
+            except (RuntimeFault, OSError) as error:
+                raise self._failure(operation, error) from error
 
         return answer
 
@@ -148,31 +154,31 @@ class RuntimeServer:
         request = GetMessageClass(method.input_type)
 
         async def serve(stream: ServerCall) -> None:
-            with self._counted(method.name):
+            self._count(method.name)
+            try:
                 async for data in stream.requests:
                     # Send the headers at once, so that the client knows that it will get all events from now on.
                     stream.begin()
                     async with contextlib.aclosing(call(decoded(request, data))) as messages:
                         async for message in messages:
                             await stream.write(message.SerializeToString())
+            except (RuntimeFault, OSError) as error:
+                raise self._failure(method.name, error) from error
 
         return StreamingMethod(serve)
 
-    @contextlib.contextmanager
-    def _counted(self, operation: str) -> Iterator[None]:
-        """Counts the call, and converts exceptions to gRPC errors."""
+    def _count(self, operation: str) -> None:
         if (count := self._counts.get(operation)) is None:
             count = self._counts[operation] = self._operations.labels(operation)
         count.inc()
-        try:
-            yield
-        except RuntimeFault as fault:
-            self._failures.labels(operation).inc()
-            raise RpcError(StatusCode[fault.code], fault.message) from fault
-        except OSError as error:
-            self._failures.labels(operation).inc()
-            log.warning("CRI call failed", operation=operation, error=str(error))
-            raise RpcError(StatusCode.UNKNOWN, f"{operation}: {error}") from error
+
+    def _failure(self, operation: str, error: RuntimeFault | OSError) -> RpcError:
+        """Counts a failed call, and returns its gRPC error."""
+        self._failures.labels(operation).inc()
+        if isinstance(error, RuntimeFault):
+            return RpcError(StatusCode[error.code], error.message)
+        log.warning("CRI call failed", operation=operation, error=str(error))
+        return RpcError(StatusCode.UNKNOWN, f"{operation}: {error}")
 
 
 def _claim(config: Config) -> int:
@@ -205,5 +211,6 @@ def _missing(operation: str) -> Callable[[Any], Any]:
     return refuse
 
 
+@cache
 def _snake_case(name: str) -> str:
     return "".join(f"_{char.lower()}" if char.isupper() else char for char in name).lstrip("_")

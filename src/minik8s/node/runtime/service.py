@@ -9,6 +9,7 @@ import errno
 import random
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
+from functools import cache
 from importlib import metadata
 from pathlib import Path
 from typing import Any
@@ -59,7 +60,8 @@ class RuntimeService:
     async def open(self, spawn: Spawn) -> None:
         """Restores the sandboxes and containers of an earlier server. `spawn` runs the tasks of containers."""
         self._spawn = spawn
-        self._all.sandboxes = {record.id: Sandbox(record) for record in self._state.sandboxes()}
+        for stored in self._state.sandboxes():
+            self._all.add_sandbox(Sandbox(stored))
         async with asyncio.TaskGroup() as group:
             for sandbox in self._all.sandboxes.values():
                 group.create_task(self._adopt(sandbox))
@@ -69,7 +71,7 @@ class RuntimeService:
                 self._state.drop_container(record.id)
                 continue
             container = self._container(record, home)
-            self._all.containers[record.id] = container
+            self._all.add_container(container)
             if container.adopt():
                 spawn(container.run())
                 log.info("container adopted", container=record.id, name=container.config.metadata.name)
@@ -89,7 +91,7 @@ class RuntimeService:
         return cri.VersionResponse(
             version="0.1.0",
             runtime_name="minik8s",
-            runtime_version=f"{metadata.version('minik8s')}+{self._engine.runs}",
+            runtime_version=f"{_release()}+{self._engine.runs}",
             runtime_api_version="v1",
         )
 
@@ -136,8 +138,9 @@ class RuntimeService:
             why = f'no runtime for "{request.runtime_handler}" is configured'  # containerd's words
             raise failed(f"failed to get sandbox runtime: {why}")
         config.hostname = config.hostname or config.annotations.get(NODE_NAME, "")
+        uid = config.metadata.uid
         for sandbox in self._all.sandboxes.values():
-            if sandbox.config.metadata == config.metadata:
+            if sandbox.uid == uid and sandbox.config.metadata == config.metadata:
                 raise RuntimeFault("ALREADY_EXISTS", f'sandbox of pod "{config.metadata.name}" exists already')
         record = SandboxRecord(
             id=self._new_id(),
@@ -151,7 +154,8 @@ class RuntimeService:
             raise not_now(f"the pod network is not ready: {fault}")
         # Save the record first: if this server is killed now, the next one gets the request to remove the sandbox.
         self._state.save_sandbox(record)
-        sandbox = self._all.sandboxes[record.id] = Sandbox(record)
+        sandbox = Sandbox(record)
+        self._all.add_sandbox(sandbox)
         sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(record, config))
         # If the caller disconnects, no other code reads the result, and asyncio would log a failure with a traceback.
         sandbox.starting.add_done_callback(lambda starting: starting.cancelled() or starting.exception())
@@ -161,6 +165,7 @@ class RuntimeService:
             if await self._take_down(sandbox):
                 await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=record.id))
             raise
+        sandbox.starting = None
         if sandbox.is_ending:
             raise not_now(f'sandbox "{record.id}" was stopped while it started')
         record.ip, record.additional_ips = next(iter(addresses), ""), tuple(addresses[1:])
@@ -185,7 +190,7 @@ class RuntimeService:
             await self.stop_pod_sandbox(cri.StopPodSandboxRequest(pod_sandbox_id=name))
             for container in self._all.members(name):
                 await self.remove_container(cri.RemoveContainerRequest(container_id=container.record.id))
-            if self._all.sandboxes.pop(name, None):
+            if self._all.remove_sandbox(sandbox):
                 await self._state.run_blocking(self._state.drop_sandbox, name)
         return cri.RemovePodSandboxResponse()
 
@@ -236,7 +241,7 @@ class RuntimeService:
             if isinstance(error, RuntimeFault):
                 raise
             raise failed(f"cannot prepare the container's directory: {error}") from error
-        self._all.containers[record.id] = container
+        self._all.add_container(container)
         self._publish(container, cri.ContainerEventType.CONTAINER_CREATED_EVENT)
         return cri.CreateContainerResponse(container_id=record.id)
 
@@ -256,7 +261,7 @@ class RuntimeService:
     async def remove_container(self, request: cri.RemoveContainerRequest) -> cri.RemoveContainerResponse:
         if container := self._all.find_container(request.container_id):
             await container.stop(0)
-            if self._all.containers.pop(container.record.id, None):
+            if self._all.remove_container(container):
                 await container.discard()
                 self._publish(container, cri.ContainerEventType.CONTAINER_DELETED_EVENT)
         return cri.RemoveContainerResponse()
@@ -385,6 +390,12 @@ class RuntimeService:
         """Returns the time, which never goes back: clients compare the times of events and statuses."""
         self._last_ns = max(self._last_ns, round(self._clock.now_s() * 1e9))
         return self._last_ns
+
+
+@cache
+def _release() -> str:
+    """Returns the version of minik8s. Reading it takes milliseconds, and a process may have many runtimes."""
+    return metadata.version("minik8s")
 
 
 async def _end(container: Container, grace_s: float) -> None:

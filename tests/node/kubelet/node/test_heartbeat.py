@@ -125,5 +125,9 @@ def test_a_lease_waits_for_its_namespace():
     asyncio.run(scenario())
 
 
+def test_nodes_that_renewed_within_one_second_renew_together_next_time():
+    assert {at_s + heartbeat.next_renewal_s(at_s, 10.0) for at_s in (3.0, 3.25, 3.75)} == {13.0}
+
+
 def test_nodes_that_wait_for_long_check_less_often():
     assert [heartbeat.unready_check_s(waited_s) for waited_s in (0, 1, 10, 600)] == [0.1, 0.1, 0.5, 1.0]

@@ -83,9 +83,10 @@ def _failed_predicate(pod: Pod, other_pods: Iterable[Pod], node: Node) -> str:
     assert pod.spec is not None
     if not wants(pod.spec, node):
         return "NodeAffinity"
-    taken = [port for other in other_pods for port in _host_ports(other)]
-    if any(_collide(port, other) for port in _host_ports(pod) for other in taken):
-        return "NodePorts"
+    if ports := _host_ports(pod):
+        taken = [port for other in other_pods for port in _host_ports(other)]
+        if any(_collide(port, other) for port in ports for other in taken):
+            return "NodePorts"
     for taint in (node.spec and node.spec.taints) or ():
         if taint.effect == "NoExecute" and not any(tolerates(each, taint) for each in pod.spec.tolerations or ()):
             return "TaintToleration"

@@ -1,7 +1,7 @@
 """Registers the node with the API server, and keeps its status and its Lease up to date.
 
-As upstream, the Lease is renewed every 10 s, and the status is sent when it changes, else every 5 min. Until the node
-is ready the runtime is checked several times a second, so that the node becomes ready at once.
+As upstream, the Lease is renewed after a quarter of its duration, and the status is sent when it changes, else every
+5 min. Until the node is ready the runtime is checked several times a second, so that the node becomes ready at once.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ log = get_logger(__name__)
 
 LEASE_NAMESPACE = "kube-node-lease"
 LEASE_DURATION_S = 40
-RENEW_S = 10.0
+RENEWALS = 4  # within the duration of the Lease
 STATUS_S = 300.0
 CHECK_S = 5.0
 SHOWN_S = 1.0  # time until the informer shows a status that was sent
@@ -49,7 +49,7 @@ class Heartbeat:
     """Registers one node, and keeps its status and its Lease up to date.
 
     `node` returns the Node as the informer has it, `on_ready` is called when the node becomes ready, and `pressures`
-    returns the pressure conditions that are true.
+    returns the pressure conditions that are true. `is_simulated`: only images and the Node can change the status.
     """
 
     def __init__(
@@ -64,7 +64,11 @@ class Heartbeat:
         clock: Clock,
         rng: random.Random,
         plugins: DevicePlugins | None = None,
+        lease_duration_s: int = LEASE_DURATION_S,
+        is_simulated: bool = False,
     ) -> None:
+        self._lease_duration_s = lease_duration_s
+        self._is_simulated = is_simulated
         self._plugins = plugins
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
         self.runtime_version = "unknown://unknown"
@@ -134,11 +138,13 @@ class Heartbeat:
         unready_since_s: float | None = None
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
         while True:
+            self._node_changed.clear()
             await self._look()
             try:
                 await self._send()
                 backoff.reset()
             except StatusError as error:
+                self._node_changed.set()
                 if error.reason == "NotFound":
                     # The Node was deleted. Upstream creates it again only when the kubelet restarts; this kubelet does
                     # it at once.
@@ -147,7 +153,7 @@ class Heartbeat:
                 await sleep(backoff.next_s())
             if not self.problems:
                 unready_since_s = None
-                await cluster_timers.sleep(CHECK_S)
+                await self._next_check()
                 continue
             now_s = self._clock.monotonic_s()
             unready_since_s = now_s if unready_since_s is None else unready_since_s
@@ -155,6 +161,13 @@ class Heartbeat:
             with suppress(TimeoutError):
                 async with asyncio.timeout(unready_check_s(now_s - unready_since_s)):
                     await self._node_changed.wait()
+
+    async def _next_check(self) -> None:
+        """Waits until the status of a ready node may have changed."""
+        for _ in range(round(IMAGES_S / CHECK_S) if self._is_simulated else 1):
+            await cluster_timers.sleep(CHECK_S)
+            if self._node_changed.is_set():
+                return
 
     async def _look(self) -> None:
         """Gets the runtime's state, and sets the pod CIDR if its network needs one."""
@@ -199,7 +212,8 @@ class Heartbeat:
         """
         if self._sent is None or self._clock.monotonic_s() - self._sent_at_s < SHOWN_S:
             return False
-        shown = {condition["type"]: condition["status"] for condition in self._known_conditions()}
+        node = self._node()
+        shown = {each.type: each.status for each in (node and node.status and node.status.conditions) or ()}
         return any(shown.get(ours["type"], ours["status"]) != ours["status"] for ours in self._sent["conditions"])
 
     async def _send(self) -> None:
@@ -242,7 +256,8 @@ class Heartbeat:
         ]
 
     async def _keep_lease(self) -> None:
-        backoff = Backoff(self._rng, first_s=0.2, max_s=RENEW_S / 2)
+        renew_s = self._lease_duration_s / RENEWALS
+        backoff = Backoff(self._rng, first_s=0.2, max_s=renew_s / 2)
         while True:
             try:
                 await self._renew()
@@ -251,12 +266,12 @@ class Heartbeat:
                 await sleep(backoff.next_s())
             else:
                 backoff.reset()
-                await cluster_timers.sleep(RENEW_S)
+                await cluster_timers.sleep(next_renewal_s(self._clock.monotonic_s(), renew_s))
 
     async def _renew(self) -> None:
         spec = {
             "holderIdentity": self._machine.name,
-            "leaseDurationSeconds": LEASE_DURATION_S,
+            "leaseDurationSeconds": self._lease_duration_s,
             "renewTime": micro_timestamp(self._clock),
         }
         node = self._node()
@@ -278,6 +293,14 @@ class Heartbeat:
                 raise
             self._has_lease = not self._has_lease
             await self._renew()
+
+
+def next_renewal_s(now_s: float, renew_s: float) -> float:
+    """Returns the time until the next renewal of the Lease: `renew_s`, or up to a tenth less.
+
+    So the nodes of a machine renew in ten groups, whose requests share writes to sockets and to the store's disk.
+    """
+    return renew_s - now_s % (renew_s / 10)
 
 
 def unready_check_s(waited_s: float) -> float:

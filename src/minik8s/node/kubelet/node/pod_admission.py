@@ -84,7 +84,7 @@ class PodAdmission:
         return self.node() or msgspec.convert(node_document(self.machine), Node)
 
     def _judge(self, pod: Pod, node: Node, *, without: Collection[Pod] = ()) -> PodRejection | None:
-        other_pods = [other for other in self.inside() if other not in without]
+        other_pods = [other for other in self.inside() if other not in without] if without else self.inside()
         return admission_rules.refusal(
             pod, other_pods, node, self.machine.allocatable, has_group_policies=self.has_group_policies()
         )

@@ -74,7 +74,8 @@ class Mirrors:
         while True:
             await self._changed.wait()
             self._changed.clear()
-            results = [await self._try(self._delete_if_stale(pod), pod) for pod in list(self._listed.values())]
+            mirror_pods = [pod for pod in self._listed.values() if mirrored(pod) is not None]
+            results = [await self._try(self._delete_if_stale(pod), pod) for pod in mirror_pods]
             if self._has_deleted:
                 self._has_deleted = False
                 await asyncio.sleep(_RESTORE_S)

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
@@ -81,9 +82,9 @@ class PodWorker:
         self._network_is_ready = network_is_ready
         self._admit = admit
         self._is_admitted = False
-        self.stopped = asyncio.Event()
+        self.stopped = CompactEvent()
         """Set when all containers of a pod that was ended for good have stopped."""
-        self._wake = asyncio.Event()
+        self._wake = CompactEvent()
         self._health = ContainerHealth()
         self._prober = Prober(
             handlers,
@@ -192,13 +193,14 @@ class PodWorker:
                 self._prober.follow(self.pod, view, self._pod_ip(view), group)
                 if not self._is_admitted and self.pod:
                     await self._ask_admission(self.pod, view)
-                if self.pod and not self._is_ending and not pod_actions.has_ended(self.pod, view, self._facts()):
+                facts = self._facts()
+                if self.pod and not self._is_ending and not pod_actions.has_ended(self.pod, view, facts):
                     if (
                         granted := await self._resizer.grant_pending()
                     ) and self.pod:  # Otherwise it was deleted meanwhile.
                         self.pod = granted
                     await self._resizer.follow(self.pod, view)
-                facts = self._facts()
+                    facts = self._facts()
                 plan = pod_actions.decide(self.pod, view, facts)
                 if plan.is_overdue:
                     self._event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
@@ -210,7 +212,7 @@ class PodWorker:
                 # As upstream, the end of a deleted pod's containers is reported together with that of its sandbox.
                 is_stopping = plan.stage is Stage.STOPPING and isinstance(next(iter(plan.actions), None), StopSandbox)
                 is_settled = settled_at_s is None and not (self._attempts.is_replacing(plan) or is_stopping)
-                if self.pod and is_settled:
+                if self.pod and is_settled and not self._starts_at_once(plan, view):
                     self._status.report(
                         self.pod,
                         view,
@@ -242,6 +244,12 @@ class PodWorker:
             is_over = plan.stage in (Stage.STOPPING, Stage.ENDED)
             await self._wait(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
 
+    def _starts_at_once(self, plan: Plan, view: PodView) -> bool:
+        """Whether a simulated pod is about to start its first container, so that a status now would never be sent."""
+        if self._launcher.runs_programs or view.containers or self._attempts.failures or not self._can_have_network():
+            return False
+        return isinstance(next(iter(plan.actions), None), RunSandbox | StartContainer)
+
     async def _look(self) -> PodView:
         """Returns the runtime's view of the pod. Raises CriError."""
         view = await self._cri.pod(self.uid)
@@ -252,8 +260,9 @@ class PodWorker:
 
     async def _ask_admission(self, pod: Pod, view: PodView) -> None:
         """Checks once whether the node admits the pod. One that has a sandbox already stays."""
-        is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, self._facts())
-        if is_new and not pod_actions.has_ended(pod, view, self._facts()) and (verdict := await self._admit(pod)):
+        facts = self._facts()
+        is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
+        if is_new and not pod_actions.has_ended(pod, view, facts) and (verdict := await self._admit(pod)):
             self._reject(verdict)
         if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
             self._refresh_volumes_in(pod, 0.0)

@@ -36,6 +36,7 @@ SetCgroup = Callable[[Pod, LinuxContainerResources], Awaitable[None]]
 """Limits the resources of a pod's cgroup. Raises LaunchError."""
 
 RETRY_S = 10.0  # for an update that the runtime could not do, and while the node lacks resources
+_NO_LIMITS = LinuxContainerResources()
 
 
 class PodResizer:
@@ -73,7 +74,7 @@ class PodResizer:
         self._room = room
         self._event = event
         self._set_cgroup = set_cgroup
-        self._cgroup = LinuxContainerResources()  # the current limits of the pod's cgroup
+        self._cgroup = _NO_LIMITS  # the current limits of the pod's cgroup
         self._pod: Pod | None = None
         self._grant: resizing.Grant | None = None
         self._pending: ResizeProgress | None = None
@@ -96,7 +97,9 @@ class PodResizer:
         if self._grant is None:
             self._grant = resizing.remembered(pod)
             granted = resizing.with_grant(pod, self._grant)
-            self.whole, self._cgroup = resources.shown_of_pod(granted), resources.of_pod(granted)
+            self.whole = resources.shown_of_pod(granted)
+            if self._set_cgroup:
+                self._cgroup = resources.of_pod(granted)
         return resizing.with_grant(pod, self._grant)
 
     async def grant_pending(self) -> Pod | None:

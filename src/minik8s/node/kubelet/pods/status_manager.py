@@ -9,12 +9,16 @@ import random
 from contextlib import suppress
 from typing import Any, Protocol
 
+import msgspec
+
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
+from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -25,6 +29,21 @@ SIMULATED_STARTING_S = 5.0
 """The same on simulated nodes, whose pods start at once unless the machine is overloaded."""
 
 _STARTING = ({"reason": "ContainerCreating"}, {"reason": "PodInitializing"})
+
+
+class _RevisionMetadata(msgspec.Struct):
+    """The resourceVersion in the metadata of a pod."""
+
+    resourceVersion: str = ""
+
+
+class _PodRevision(msgspec.Struct):
+    """The only part of the response to a status patch that a StatusManager needs."""
+
+    metadata: _RevisionMetadata
+
+
+_POD_REVISIONS = PODS.read_as(_PodRevision)
 
 
 class StatusReporter(Protocol):
@@ -56,7 +75,7 @@ class StatusManager:
         self._sent: dict[str, Any] | None = None
         self._revision = 0  # of the pod with the status that was sent last
         self._must_delete = False
-        self._changed = asyncio.Event()
+        self._changed = CompactEvent()
 
     def show(self, status: dict[str, Any]) -> None:
         """Requests to send this status, if it is new."""
@@ -119,8 +138,8 @@ class StatusManager:
     async def _send(self) -> None:
         status = self._desired
         if status is not None and status != self._sent:
-            sent = await send_status(self._client, self._meta, status)
-            self._sent, self._revision = status, int((sent.metadata and sent.metadata.resourceVersion) or 0)
+            sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
+            self._sent, self._revision = status, int(sent.metadata.resourceVersion or 0)
         if self._must_delete and status is self._desired:
             await self._client.delete(
                 PODS,
@@ -156,10 +175,13 @@ def _is_gone(error: StatusError) -> bool:
     return error.reason in ("NotFound", "Conflict") or any(cause.field == "metadata.uid" for cause in error.causes)
 
 
-async def send_status(client: Client, meta: ObjectMeta, status: dict[str, Any]) -> Pod:
-    """Updates the status of a pod in the API, with its uid as a precondition. Raises StatusError."""
+async def send_status(client: Client, meta: ObjectMeta, status: dict[str, Any], kind: Kind[Any] = PODS) -> Any:
+    """Updates the status of a pod in the API, with its uid as a precondition. Raises StatusError.
+
+    Returns the pod in the model of `kind`.
+    """
     return await client.patch(
-        PODS,
+        kind,
         meta.name or "",
         {"metadata": {"uid": meta.uid}, "status": _as_patch(status)},
         namespace=meta.namespace or "",

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 
 from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.plan import KillContainer
@@ -43,7 +44,7 @@ class PodTermination:
         self._is_forced = False
         self._grace_s_max: int | None = None
         self._since_s: float | None = None  # when the first container was stopped, once all have to stop
-        self._hurry = asyncio.Event()  # set when the grace period becomes shorter
+        self._hurry = CompactEvent()  # set when the grace period becomes shorter
         self._hooked: set[str] = set()  # containers whose preStop hook has run
 
     @property

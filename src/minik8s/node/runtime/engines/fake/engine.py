@@ -10,6 +10,7 @@ import asyncio
 import socket
 from collections.abc import Collection, Mapping, Sequence
 
+from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.command import ExecSpec
@@ -126,7 +127,7 @@ class _Program:
         self._clock = clock
         self._started_s = clock.monotonic_s()
         self._loop = asyncio.get_running_loop()
-        self._ended = asyncio.Event()
+        self._ended = CompactEvent()
 
     async def wait(self) -> None:
         """Waits until the container is stopped, or until its duration has passed in cluster time (`minik8s clock`)."""
