@@ -5,6 +5,7 @@ containers are missing.
 """
 
 import asyncio
+import math
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -26,7 +27,7 @@ from minik8s.cli.options.node import (
     node_labels_flag,
     restart_backoff_flag,
 )
-from minik8s.cli.options.values import FILE, addresses, pairs
+from minik8s.cli.options.values import FILE, POSITIVE_DURATION, addresses, pairs
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process.health import Check
@@ -189,6 +190,14 @@ Example:
     "list of ResourceSlice specs with the fields `driver` and `devices`. Create their DeviceClasses yourself.  "
     "[default: none]",
 )
+@click.option(
+    "--node-lease-duration",
+    type=POSITIVE_DURATION,
+    default="40s",
+    show_default=True,
+    help="Duration of the Lease of each node, rounded up to whole seconds. A node renews it after a quarter of this "
+    "time, which must be shorter than --node-monitor-grace-period of the controllers.",
+)
 @node_labels_flag
 @restart_backoff_flag
 @cloud_provider_flag
@@ -222,6 +231,7 @@ def command(
     node_capacity: str,
     devices: str,
     device_slices: Path | None,
+    node_lease_duration: float,
     node_labels: str,
     container_restart_backoff: float,
     cloud_provider: str,
@@ -291,6 +301,7 @@ def command(
             components=None if kubelets else kubelets_command.components_of(cluster_dir, name),
             allowed_sysctls=allowed_unsafe_sysctls,
             completion=completion,
+            lease_duration_s=math.ceil(node_lease_duration),
         )
         # Stopping simulated containers would only take time. Pods are unchanged when the nodes start again.
         beneath = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)

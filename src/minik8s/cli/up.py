@@ -68,9 +68,9 @@ if TYPE_CHECKING:
     "--nodes",
     type=int,
     help="Number of nodes on this machine: from 0 to 250; to 128 with --advertise-address, which needs --engine oci; "
-    "to 1,000 with --engine fake, where one process simulates them all. To change it, stop the cluster first. Then "
-    "more than 250 are only possible if it was created with more than 250. Refused on machines that have joined the "
-    "control plane.  [default: 2; an existing cluster keeps its number]",
+    "to 10,000 with --engine fake, where one process simulates a thousand. To change it, stop the cluster first. Then "
+    "more than 250 are only possible if the pod networks that it was created with have room. Refused on machines that "
+    "have joined the control plane.  [default: 2; an existing cluster keeps its number]",
 )
 @click.option(
     "--engine",

@@ -51,6 +51,16 @@ def test_nodes_that_run_nothing_share_a_process(tmp_path: Path) -> None:
     assert value(plan["nodes"], "--health-port") == str(made.ports["nodes/health"])
 
 
+def test_more_than_a_thousand_nodes_have_several_processes_and_longer_leases(tmp_path: Path) -> None:
+    plan = plan_of(resolve_settings(tmp_path / "a", wanted(engine="fake", nodes=1001)), tmp_path / "a")
+    first, second = plan["nodes"], plan["nodes-1"]
+    assert f"{value(first, '--instances')},{value(second, '--instances')}" == value(plan["cloud"], "--instances")
+    assert value(second, "--instances").count("=") == 1
+    assert value(first, "--health-port") != value(second, "--health-port")
+    assert value(first, "--cluster-dir") and not value(second, "--cluster-dir")
+    assert value(second, "--node-lease-duration") == value(plan["controllers"], "--node-monitor-grace-period") == "80s"
+
+
 def test_nodes_that_run_nothing_take_the_flags_of_kubelets(tmp_path: Path) -> None:
     given = {"kubelet.node-labels": "disk=ssd", "nodes.missing": "ignore", "runtime.log-level": "debug"}
     made = resolve_settings(tmp_path / "a", wanted(engine="fake", extra_config=given))

@@ -128,7 +128,7 @@ def test_a_network_that_is_promised_is_nobody_elses(tmp_path: Path) -> None:
 
 def test_many_simulated_nodes_have_room_for_all_their_pods_beside_other_clusters(tmp_path: Path) -> None:
     small = [resolve_settings(tmp_path / f"small-{i}", wanted(), random.Random(i)) for i in range(5)]
-    for nodes in (251, 1000):
+    for nodes in (251, 1000, 10_000):
         directory = tmp_path / f"n{nodes}"
         made = resolve_settings(directory, wanted(nodes=nodes, engine="fake"), random.Random(1))
         pods = ip_network(made.pod_cidr)
@@ -148,11 +148,16 @@ def test_many_simulated_nodes_have_room_for_all_their_pods_beside_other_clusters
         assert made.format == 2  # An earlier release would give its nodes the wrong addresses.
 
 
+def test_the_ipv6_network_of_pods_limits_the_number_of_nodes(tmp_path: Path) -> None:
+    with pytest.raises(ClusterError, match="--nodes 4097: up to 4096 with --ip-families ipv4,ipv6"):
+        resolve_settings(tmp_path / "a", wanted(nodes=4097, engine="fake", ip_families="ipv4,ipv6"))
+
+
 def test_a_cluster_keeps_its_pod_networks(tmp_path: Path) -> None:
     assert resolve_settings(tmp_path / "a", wanted(nodes=250, engine="fake")).format == 1
     with pytest.raises(ClusterError, match="cluster a has pod networks for 250 nodes, not 251: minik8s down"):
         resolve_settings(tmp_path / "a", wanted(nodes=251))
-    with pytest.raises(ClusterError, match="--nodes 251: from 0 to 250, or to 1000 with --engine fake"):
+    with pytest.raises(ClusterError, match="--nodes 251: from 0 to 250, or to 10000 with --engine fake"):
         resolve_settings(tmp_path / "b", wanted(nodes=251))
 
 

@@ -30,7 +30,7 @@ from minik8s.cluster.processes.pod_cgroups import cgroup_root
 from minik8s.cluster.processes.supervisor_state import Plan, Task
 from minik8s.cluster.records.addresses import claim_names
 from minik8s.cluster.records.certificates import FRONT_PROXY, Certificates
-from minik8s.cluster.records.cluster import ADVERTISED_NODES_MAX, Cluster
+from minik8s.cluster.records.cluster import ADVERTISED_NODES_MAX, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.records.kubelet_directories import kubelet_directory
 
 _SHARED = frozenset({"controllers", "nodes", "metrics", "scheduler", "cloud", "proxy", "dns", "ingress"})
@@ -40,6 +40,7 @@ _AUTHENTICATION = re.compile("server|certificate-authority|certificates-dir|(pro
 # Shorter than upstream's 15 s, as users wait for it. Checking an idle node takes some milliseconds.
 _SERVER_GRACE = "10s"  # how long API servers and DNS servers of a lost machine stay in use
 _HISTORY_S = 150.0  # API servers keep versions for at least 300 s
+_NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the controllers
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
@@ -130,7 +131,7 @@ class _Layout:
         # Before the nodes: a kubelet is Ready only after a controller has assigned its range of pod addresses.
         yield self._controllers("controllers")
         if cluster.engine == "fake" and cluster.nodes:
-            yield self._fake_nodes()
+            yield from map(self._fake_nodes, range(len(cluster.node_agents)))
         else:
             for node in cluster.node_names:
                 yield nodes.runtime(self._node(node))
@@ -208,21 +209,31 @@ class _Layout:
     def _kubelet_directory(self, node: str) -> Path:
         return kubelet_directory(self._directory, f"kubelet-{node}", self._cluster.extra_config)
 
-    def _fake_nodes(self) -> Task:
+    @property
+    def _node_lease_s(self) -> int:
+        """How long the Leases of nodes last. All simulated nodes together renew at most a hundred in a second."""
+        return _NODE_LEASE_S * (len(self._cluster.node_agents) if self._cluster.engine == "fake" else 1)
+
+    def _fake_nodes(self, number: int) -> Task:
+        """Return the task of one of the processes that simulate nodes."""
+        name = self._cluster.node_agents[number]
+        names = self._cluster.node_names[number * NODES_PER_PROCESS : (number + 1) * NODES_PER_PROCESS]
         proxy = self._certificates.front_proxy()
         flags: Flags = {
-            "instances": self._site.instances(self._cluster.node_names),
+            "instances": self._site.instances(names),
             "root-dir": self._directory / "nodes",
             "server": self._cluster.api_servers,
             "certificates-dir": self._certificates.directory,
             "proxy-client-cert-file": proxy.cert_file,
             "proxy-client-key-file": proxy.key_file,
-            "cluster-dir": self._directory,
+            "cluster-dir": "" if number else self._directory,
             "cloud-provider": "external" if self._cluster.has_cloud else "",
-            "health-port": self._site.port("nodes/health"),
+            "health-port": self._site.port(f"{name}/health"),
         }
+        if self._node_lease_s != _NODE_LEASE_S:
+            flags["node-lease-duration"] = f"{self._node_lease_s}s"
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime", "minik8s.wire.cri"]
-        return task("nodes", "nodes", flags, stage=STAGE_KUBELET, imports=imports)
+        return task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 
     def _controllers(self, name: str) -> Task:
         flags = self._site.client(self._certificates.user("controllers")) | self._site.lease("controllers")
@@ -232,6 +243,8 @@ class _Layout:
         flags |= {"cluster-cidr": self._cluster.pod_cidrs, "node-cidr-mask-size": self._cluster.node_cidr_mask_size}
         if not self._cluster.advertise_address:
             flags |= self._own_volumes()
+        if self._node_lease_s != _NODE_LEASE_S:
+            flags |= {"node-monitor-grace-period": f"{self._node_lease_s}s"}
         flags |= {"horizontal-pod-autoscaler-sync-period": _AUTOSCALER_PERIOD}
         flags |= {"health-port": self._site.port(f"{name}/health")}
         if self._cluster.advertise_address:

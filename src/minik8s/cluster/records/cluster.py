@@ -3,6 +3,7 @@
 Pure, except `load`, `save` and `names`. The command lines of components are in plan/components.py.
 """
 
+import math
 import os
 import re
 from ipaddress import IPv4Address, ip_network
@@ -19,7 +20,9 @@ JOINED_RECORD = "node.json"  # the record of a machine that is a node of another
 FORMAT = 2  # the newest of both records; increased if an earlier release would misinterpret a new record
 CONTEXT_PREFIX = "minik8s-"
 STORES_MAX, APISERVERS_MAX, ELECTED_MAX, NODES_MAX = 7, 9, 9, 250
-SIMULATED_NODES_MAX = 1000  # with the engine `fake`; more nodes that start together overload an API server
+SIMULATED_NODES_MAX = 10_000  # with the engine `fake`
+NODES_PER_PROCESS = 1000  # simulated nodes; each needs five open files
+IPV6_NODES_MAX = 4096  # the networks /64 in the pods' /52
 # With more than NODES_MAX nodes: the prefix length of the pod CIDR of each, and where the addresses of nodes begin in
 # the last pod network.
 _MANY_NODES_MASK_SIZE, _MANY_NODES_START = 25, 192
@@ -322,9 +325,9 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_agents(self) -> list[str]:
-        """The names of the components that run nodes: two processes for each node, or one for all fake nodes."""
+        """The names of the components that run nodes: two for each node, or one for a thousand simulated nodes."""
         if self.engine == "fake":
-            return ["nodes"]
+            return ["nodes", *(f"nodes-{number}" for number in range(1, math.ceil(self.nodes / NODES_PER_PROCESS)))]
         return [f"{kind}-{node}" for node in self.node_names for kind in ("runtime", "kubelet")]
 
     @property

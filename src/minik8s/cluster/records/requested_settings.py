@@ -27,6 +27,7 @@ from minik8s.cluster.records.addresses import (
 )
 from minik8s.cluster.records.cluster import (
     ADVERTISED_NODES_MAX,
+    IPV6_NODES_MAX,
     Cluster,
     ClusterError,
     ExternalStore,
@@ -112,7 +113,7 @@ def resolve_settings(
         extra_config = previous.extra_config if previous and settings.extra_config is None else settings.extra_config
         check_kubelet_directory(extra_config or {}, size["nodes"])
     check_advertised(previous or _new(settings, size, 0), size["nodes"])
-    check_ip_families(previous or _new(settings, size, 0))
+    check_ip_families(previous or _new(settings, size, 0), size["nodes"])
     if settings.control_plane_endpoint:
         check_endpoint(previous or _new(settings, size, 0), settings.control_plane_endpoint)
     data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -297,7 +298,7 @@ def check_advertised(cluster: Cluster, nodes: int) -> None:
         raise ClusterError(f"--nodes {nodes}: up to {ADVERTISED_NODES_MAX} if other machines can join")
 
 
-def check_ip_families(cluster: Cluster) -> None:
+def check_ip_families(cluster: Cluster, nodes: int = 0) -> None:
     """Check that the engine supports IPv6 addresses, if the cluster should have some. Raises ClusterError."""
     if not cluster.has_ipv6:
         return
@@ -307,6 +308,8 @@ def check_ip_families(cluster: Cluster) -> None:
             "addresses on this machine's loopback, which has all of 127.0.0.0/8, but of IPv6 only ::1. The engine oci "
             "gives nodes networks of their own"
         )
+    if nodes > IPV6_NODES_MAX:
+        raise ClusterError(f"--nodes {nodes}: up to {IPV6_NODES_MAX} with --ip-families ipv4,ipv6")
     if cluster.advertise_address:
         raise ClusterError("--ip-families ipv4,ipv6 cannot be used with --advertise-address: machines join with IPv4")
     if cluster.engine == "oci" and not has_ipv6():

@@ -9,7 +9,7 @@ import msgspec
 from minik8s.cluster.calls import members
 from minik8s.cluster.processes import supervisor_pool
 from minik8s.cluster.records.certificates import Certificates
-from minik8s.cluster.records.cluster import Cluster, ClusterError, new_token, save
+from minik8s.cluster.records.cluster import NODES_PER_PROCESS, Cluster, ClusterError, new_token, save
 from minik8s.cluster.snapshots.fork_requests import SOCKET
 from minik8s.cluster.snapshots.plan import plan
 from minik8s.cluster.startup.waiting import wait_for
@@ -29,6 +29,10 @@ def take(cluster: Cluster, directory: Path, target: Path) -> Cluster:
         raise ClusterError(
             f"cluster {cluster.name} has the engine {cluster.engine}, whose pods are processes: only clusters with "
             "the engine fake can be forked"
+        )
+    if cluster.nodes > NODES_PER_PROCESS:
+        raise ClusterError(
+            f"cluster {cluster.name} has {cluster.nodes} nodes: only up to {NODES_PER_PROCESS} can be forked"
         )
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store, which cannot be forked")
