@@ -2,11 +2,12 @@
 
 import random
 
+from minik8s.control.scheduler.node_columns import NodeRange
 from minik8s.control.scheduler.plugins import podtopologyspread
 from minik8s.control.scheduler.pod_info import pod_info
 from minik8s.control.scheduler.snapshot import snapshot_of
 from tests.calls import counted_calls
-from tests.control.scheduler.factories import node, pod
+from tests.control.scheduler.factories import decide_on, node, pod
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
 WEB = {"app": "web"}
@@ -49,7 +50,9 @@ def test_kept_counts_follow_pods_and_nodes():
             pods[name] = pod(name, on=host, labels=rng.choice([WEB, {}]), meta=meta)
             snapshot.set_pod(pods[name])
         fresh = snapshot_of(nodes.values(), pods.values())
-        assert list(results(snapshot, snapshot.nodes())) == list(results(fresh, snapshot.nodes()))
+        count = len(snapshot.nodes())
+        compared = NodeRange(snapshot.nodes(), rng.randrange(count or 1), count)
+        assert list(results(snapshot, compared)) == list(results(fresh, list(compared)))
 
 
 def test_a_cycle_does_not_visit_the_nodes_that_it_does_not_compare():
@@ -63,3 +66,16 @@ def test_a_cycle_does_not_visit_the_nodes_that_it_does_not_compare():
         return calls.count
 
     assert calls_with(300) == calls_with(6)
+
+
+def test_a_cycle_computes_results_only_for_the_node_that_has_changed():
+    def calls_with(count):
+        nodes = [node(f"n{number}", labels={HOST: f"n{number}", ZONE: f"z{number % 3}"}) for number in range(count)]
+        snapshot, waiting = snapshot_of(nodes), pod(cpu="3", labels=WEB, meta=OWNED)
+        first = decide_on(snapshot, waiting).node
+        snapshot.set_pod(pod("first", on=first, labels=WEB, meta=OWNED))
+        with counted_calls() as calls:
+            assert decide_on(snapshot, waiting).node != first
+        return calls.count
+
+    assert calls_with(100) < 1.1 * calls_with(10)

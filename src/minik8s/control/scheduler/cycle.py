@@ -16,6 +16,7 @@ from operator import itemgetter
 
 import msgspec
 
+from minik8s.control.scheduler.node_columns import NodeRange, column
 from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.control.scheduler.snapshot import NodeInfo, Verdict
 
@@ -61,7 +62,7 @@ class SchedulingError(Exception):
 _ENOUGH_MIN = 100
 _ENOUGH_PERCENTAGE_MIN = 5
 
-_REASONS, _TOTAL, _MEASURES = itemgetter(1), itemgetter(2), itemgetter(3)  # of a Verdict
+_IS_REJECTED, _TOTAL, _MEASURES = itemgetter(0), itemgetter(1), itemgetter(2)
 
 
 class ScheduleResult(msgspec.Struct, frozen=True):
@@ -122,12 +123,15 @@ def find(
     start = rng.randrange(len(nodes)) if enough < len(nodes) else 0
     shape = info.shape()
     if enough and not prepared:  # Usually, the first nodes all pass.
-        first = [*nodes[start : start + enough], *nodes[: max(0, start + enough - len(nodes))]]
-        verdicts = [
-            node.verdicts.get(shape) or node.keep(shape, _judge(info, node, filters, scores, tastes)) for node in first
-        ]
-        if not any(map(_REASONS, verdicts)):
-            return FeasibleNodes(first, list(map(_TOTAL, verdicts)), list(map(_MEASURES, verdicts)), {}, set())
+
+        def result(node: NodeInfo) -> tuple[bool, int, tuple[int, ...]]:
+            verdict = node.verdicts.get(shape) or node.keep(shape, _judge(info, node, filters, scores, tastes))
+            return bool(verdict[1]), verdict[2], tuple(verdict[3])
+
+        first = NodeRange(nodes, start, enough)
+        results = column(first, shape, result)
+        if not any(map(_IS_REJECTED, results)):
+            return FeasibleNodes(first, list(map(_TOTAL, results)), list(map(_MEASURES, results)), {}, set())
     feasible: list[NodeInfo] = []
     totals: list[int] = []
     measures: list[Sequence[int]] = []
@@ -173,7 +177,8 @@ def choose(
     if more:
         totals = [total + more.get(node.name, 0) for total, node in zip(totals, nodes, strict=True)]
     best = max(totals)
-    return ScheduleResult(rng.choice([node for node, total in zip(nodes, totals, strict=True) if total == best]).name)
+    position = rng.choice([position for position, total in enumerate(totals) if total == best])
+    return ScheduleResult(nodes[position].name)
 
 
 def total_scores(

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
 from minik8s.control.scheduler.domain_counts import DomainCountsCache
 from minik8s.control.scheduler.image_locality import NodeImages
+from minik8s.control.scheduler.node_columns import NodeColumns
 from minik8s.control.scheduler.pod_counts import Hosts, PodCounts
 from minik8s.control.scheduler.pod_info import CPU, MEMORY, Amounts, PodInfo, amounts, pod_info
 
@@ -72,14 +73,14 @@ class Snapshot:
         self.namespaces: dict[str, Mapping[str, str]] = {}  # their labels
         self.services: dict[str, dict[str, Mapping[str, str]]] = {}  # namespace → name → selector, if there is one
         self._nodes: dict[str, NodeInfo] = {}
-        self._existing: list[NodeInfo] | None = None  # None: has to be computed again
+        self._existing: NodeColumns[NodeInfo] | None = None  # None: has to be computed again
         self._places: dict[str, str] = {}  # pod's uid → node
         self._assumed: set[str] = set()
 
     def nodes(self) -> list[NodeInfo]:
         """The existing nodes, in the order in which they were added. Do not modify the list."""
         if self._existing is None:
-            self._existing = [info for info in self._nodes.values() if info.node is not None]
+            self._existing = NodeColumns(info for info in self._nodes.values() if info.node is not None)
         return self._existing
 
     def node(self, name: str) -> NodeInfo:
@@ -100,18 +101,20 @@ class Snapshot:
         assert node.metadata is not None and node.metadata.name is not None
         info = self._node(node.metadata.name)
         if info.node is None:
-            self._existing = None
+            self._forget_existing()
         if info.node is None or info.node.spec != node.spec or info.labels != (node.metadata.labels or {}):
             self.domains.clear()
         info.node, info.labels = node, node.metadata.labels or {}
         info.allocatable = amounts((node.status and (node.status.allocatable or node.status.capacity)) or {})
         info.verdicts.clear()
+        self._changed(info)
         self.images.set(node)
 
     def delete_node(self, name: str) -> None:
         """Removes a node. Its pods may stay for a while."""
         info = self._node(name)
-        info.node, info.labels, self._existing = None, {}, None
+        info.node, info.labels = None, {}
+        self._forget_existing()
         self.domains.clear()
         self.images.delete(name)
         self._forget_if_empty(info)
@@ -195,6 +198,7 @@ class Snapshot:
         self._places[info.uid] = node_name
         node = self._node(node_name)
         node.add(info)
+        self._changed(node)
         self.domains.count(info, node, 1)
         self.census.add(info, node_name)
 
@@ -202,9 +206,19 @@ class Snapshot:
         """Removes a pod from its node, and returns the node."""
         node = self._nodes[self._places.pop(uid)]
         info = node.remove(uid)
+        self._changed(node)
         self.domains.count(info, node, -1)
         self.census.remove(info, node.name)
         return node
+
+    def _changed(self, node: NodeInfo) -> None:
+        if self._existing is not None:
+            self._existing.changed(node)
+
+    def _forget_existing(self) -> None:
+        if self._existing is not None:
+            self._existing.is_current = False
+        self._existing = None
 
     def _node(self, name: str) -> NodeInfo:
         return self._nodes.get(name) or self._nodes.setdefault(name, NodeInfo(name))

@@ -7,8 +7,6 @@ that have a controller or a Service are spread by upstream's default constraints
 
 import math
 from collections.abc import Mapping, Sequence
-from functools import reduce
-from operator import add
 from typing import Any
 
 import msgspec
@@ -19,6 +17,7 @@ from minik8s.control.scheduler.affinity import with_own_labels
 from minik8s.control.scheduler.config.plugin_args import PodTopologySpreadArgs
 from minik8s.control.scheduler.cycle import Filter, ResolvableByPreemption
 from minik8s.control.scheduler.domain_counts import DomainCounts
+from minik8s.control.scheduler.node_columns import column
 from minik8s.control.scheduler.plugins import tainttoleration
 from minik8s.control.scheduler.pod_counts import Hosts
 from minik8s.control.scheduler.pod_info import HERE, PodInfo
@@ -29,6 +28,9 @@ NAME = "PodTopologySpread"
 _SKEW = ResolvableByPreemption(("node(s) didn't match pod topology spread constraints",))
 _NO_LABEL = ("node(s) didn't match pod topology spread constraints (missing required label)",)
 _HOSTNAME = "kubernetes.io/hostname"
+
+_Place = tuple[Any, ...]
+"""For each constraint, a node's label value; for the host name, its number of similar pods. None: no such label."""
 
 
 class Constraint(msgspec.Struct, frozen=True):
@@ -144,12 +146,16 @@ def rank(
     info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: Defaults = SYSTEM
 ) -> Sequence[int] | None:
     """Returns higher scores for nodes with fewer similar pods in their domain; None if the pod is not spread."""
-    crowds = weighted_pod_counts(info, snapshot, nodes, defaults)
-    counted = [crowd for crowd in crowds or () if crowd is not None]
-    if not crowds or not counted:
+    places, crowds = _crowds(info, snapshot, nodes, defaults)
+    counted = [crowd for crowd in crowds.values() if crowd is not None]
+    if not counted:
         return None
     least, most = min(counted), max(counted)
-    return [0 if crowd is None else 100 * (most + least - crowd) // most if most else 100 for crowd in crowds]
+    scores = {
+        place: 0 if crowd is None else 100 * (most + least - crowd) // most if most else 100
+        for place, crowd in crowds.items()
+    }
+    return list(map(scores.__getitem__, places))
 
 
 def weighted_pod_counts(
@@ -159,6 +165,17 @@ def weighted_pod_counts(
 
     None for a node without the topology label; None instead of the list if no constraint applies.
     """
+    places, crowds = _crowds(info, snapshot, nodes, defaults)
+    return [crowds[place] for place in places] if places else None
+
+
+def _crowds(
+    info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo], defaults: Defaults
+) -> tuple[list[_Place], dict[_Place, int | None]]:
+    """Returns the place of each node, and the weighted number of similar pods for each of the few different places.
+
+    Both are empty if no constraint applies.
+    """
     if _has_constraints(info):
         constraints = [(constraint, _selected(constraint, info)) for constraint in _constraints(info, "ScheduleAnyway")]
         must_have = True
@@ -167,28 +184,34 @@ def weighted_pod_counts(
         constraints = [] if siblings is None else [(constraint, siblings) for constraint in defaults.preferred]
         must_have = not defaults.spans_all
     if not constraints:
-        return None
-    keys = tuple(constraint.topology_key for constraint, _ in constraints) if must_have else ()
-    compared = [node for node in nodes if all(key in node.labels for key in keys)] if keys else nodes
-    columns = []
-    for constraint, similar in constraints:
+        return [], {}
+    keys = tuple(constraint.topology_key for constraint, _ in constraints)
+    hosts = [
+        similar.hosts(snapshot) if key == _HOSTNAME else None
+        for key, (_, similar) in zip(keys, constraints, strict=True)
+    ]
+
+    def place_of(node: NodeInfo) -> _Place:
+        return tuple(
+            node.labels.get(key) if counts is None or key not in node.labels else counts.get(node.name, 0)
+            for key, counts in zip(keys, hosts, strict=True)
+        )
+
+    places = column(nodes, tuple(constraints), place_of)
+    crowds: dict[_Place, int | None] = dict.fromkeys(places)
+    sums = {place: 0.0 for place in crowds if not (must_have and None in place)}
+    compared = len(places) if len(sums) == len(crowds) else sum(map(sums.__contains__, places))
+    for at, (constraint, similar) in enumerate(constraints):
         # As upstream: the weight keeps a few large domains from outweighing many small ones.
-        floor, key = constraint.max_skew - 1, constraint.topology_key
-        if key == _HOSTNAME:  # Each node is a domain of its own, whatever its affinity and taints.
-            weight, hosts = math.log(len(compared) + 2), similar.hosts(snapshot)
-            here = [hosts.get(node.name, 0) * weight + floor if key in node.labels else 0 for node in compared]
-            columns.append(here)
-            continue
-        values = [node.labels.get(key) for node in compared]
-        domains, counts = set(values), _count(constraint, info, snapshot, similar, keys, with_empty=False)
-        weight = math.log(len(domains) + 2)
-        crowds = {value: 0 if value is None else counts.get(value, 0) * weight + floor for value in domains}
-        columns.append(list(map(crowds.__getitem__, values)))
-    sums = [int(total + 0.5) for total in reduce(lambda left, right: list(map(add, left, right)), columns)]
-    if len(compared) == len(nodes):
-        return sums
-    sum_by_node = {node.name: total for node, total in zip(compared, sums, strict=True)}
-    return [sum_by_node.get(node.name) for node in nodes]
+        if constraint.topology_key == _HOSTNAME:  # Each node is a domain of its own, whatever its affinity and taints.
+            weight, counts = math.log(compared + 2), None
+        else:
+            weight = math.log(len({place[at] for place in sums}) + 2)
+            counts = _count(constraint, info, snapshot, similar, keys if must_have else (), with_empty=False)
+        for place in sums:
+            if (value := place[at]) is not None:
+                sums[place] += (value if counts is None else counts.get(value, 0)) * weight + (constraint.max_skew - 1)
+    return places, crowds | {place: int(total + 0.5) for place, total in sums.items()}
 
 
 def _that_must_hold(info: PodInfo, snapshot: Snapshot, defaults: Defaults) -> list[tuple[Constraint, _Similar, bool]]:
