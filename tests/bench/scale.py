@@ -125,7 +125,8 @@ def upstream(programs: Path, nodes: int) -> Iterator[ControlPlane]:
         yield ControlPlane(url, reference.tls(), reference.TOKEN, components, lambda: reference.check(processes))
 
 
-async def _with_client(plane: ControlPlane, action: Callable[[Client], Any]) -> Any:
+async def with_client(plane: ControlPlane, action: Callable[[Client], Any]) -> Any:
+    """Return the result of an action with a client of the control plane."""
     transport = RestTransport(plane.url, tls=plane.tls, bearer_token=plane.token, timeout_s=60)
     try:
         return await action(Client(transport, field_manager="bench"))
@@ -137,7 +138,7 @@ def measure(plane: ControlPlane, nodes: int, pods: int) -> Figures:
     """Create and delete the Deployment. CPU times are in ms per pod, memory is in MiB with all pods running."""
 
     async def work(client: Client) -> Figures:
-        await until(lambda: _are_ready(plane, client, nodes), "the nodes", failures=StatusError, within_s=_START_S)
+        await until(lambda: are_ready(plane, client, nodes), "the nodes", failures=StatusError, within_s=_START_S)
         await asyncio.sleep(SETTLE_S)
         cpu, requests, begun_s = plane.cpu_s(), plane.requests(), time.monotonic()
         await client.create(DEPLOYMENTS, _deployment(pods), namespace=_NAMESPACE)
@@ -159,7 +160,7 @@ def measure(plane: ControlPlane, nodes: int, pods: int) -> Figures:
         figures["deletion_components"] = {name: 1000 * used[name] / pods for name in plane.components}
         return figures
 
-    figures: Figures = asyncio.run(_with_client(plane, work))
+    figures: Figures = asyncio.run(with_client(plane, work))
     return figures
 
 
@@ -171,7 +172,7 @@ async def _poll(plane: ControlPlane, condition: Callable[[], Any]) -> None:
             await asyncio.sleep(_POLL_S)
 
 
-async def _are_ready(plane: ControlPlane, client: Client, nodes: int) -> bool:
+async def are_ready(plane: ControlPlane, client: Client, nodes: int) -> bool:
     """Return whether pods can be created, and the scheduler may use all nodes."""
     plane.check()
     await client.get(SERVICEACCOUNTS, "default", namespace=_NAMESPACE)

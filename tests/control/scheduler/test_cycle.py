@@ -101,7 +101,7 @@ VOLUMES_AND_DEVICES = {"VolumeBinding", "VolumeZone", "DynamicResources"}
     ("new", "expected"),
     [
         (node(), set()),
-        (node(cpu="8"), {"NodeResourcesFit"}),
+        (node(cpu="8"), {"NodeResourcesFit", "DynamicResources"}),
         (node(labels={"disk": "ssd"}), {"NodeAffinity", "InterPodAffinity", "PodTopologySpread"} | VOLUMES_AND_DEVICES),
         (node(unschedulable=True), {"NodeUnschedulable"}),
         (node(taints=[TAINT]), {"TaintToleration", "NodeUnschedulable", "PodTopologySpread"}),

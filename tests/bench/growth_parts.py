@@ -1,0 +1,136 @@
+"""The cases of growth.py that call parts of minik8s in this process, as they would need root or thousands of pods."""
+
+import asyncio
+import random
+import time
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from minik8s.api.core_v1 import Pod, Service
+from minik8s.api.discovery_v1 import EndpointSlice
+from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.client.client import Client
+from minik8s.control.controllers.manager import make_manager
+from minik8s.control.controllers.network.endpoints import EndpointsController
+from minik8s.control.controllers.network.endpointslice import EndpointSliceController
+from minik8s.control.controllers.shared.context import Config
+from minik8s.control.controllers.workloads.replicaset import ReplicaSetController
+from minik8s.kit.time.clock import LoopClock
+from minik8s.node.policy.allowances import PolicyPeers
+from minik8s.node.policy.nft import render
+from minik8s.node.proxy.nft_changes import NftChanges
+from minik8s.node.proxy.rules import Renderer
+from minik8s.node.proxy.traffic_policy import HostNodes
+from tests.bench.large_deployment import EXTRAS, PlainApi, Pods, node
+from tests.sim.store.virtual_loop import run as run_virtual
+
+_CHANGES = 10
+
+
+def _cpu_ms(work: Callable[[int], object], count: int = _CHANGES) -> float:
+    begun_s = time.process_time()
+    for number in range(count):
+        work(number)
+    return 1000 * (time.process_time() - begun_s) / count
+
+
+def _address(prefix: int, number: int) -> str:
+    return f"10.{prefix + (number >> 16)}.{number >> 8 & 255}.{number & 255}"
+
+
+def policies(count: int) -> dict[str, float]:
+    """pods on ten nodes, with a NetworkPolicy for every six; the agent of one node"""
+
+    def pod(number: int) -> Pod:
+        meta = {"name": f"p{number}", "namespace": f"n{number % 10}", "labels": {"app": f"a{number % 20}"}}
+        spec = {"nodeName": f"node-{number % 10}", "containers": []}
+        return msgspec.convert({"metadata": meta, "spec": spec, "status": {"podIP": _address(0, number)}}, Pod)
+
+    def policy(number: int) -> NetworkPolicy:
+        peers = [{"podSelector": {"matchLabels": {"app": "a1"}}}, {"namespaceSelector": {"matchLabels": {"t": "x"}}}]
+        spec = {"podSelector": {"matchLabels": {"app": f"a{number % 20}"}}, "ingress": [{"from": peers}]}
+        meta = {"name": f"q{number}", "namespace": f"n{number % 10}"}
+        return msgspec.convert({"metadata": meta, "spec": spec}, NetworkPolicy)
+
+    pods, rules = list(map(pod, range(count))), list(map(policy, range(count // 6)))
+    namespaces = {f"n{number}": {"t": "y"} for number in range(10)}
+    peers = PolicyPeers(pods, namespaces)
+    render(peers, rules, "node-1", "")
+    return {
+        "a pod changes that no rule of the node refers to": _cpu_ms(lambda _: peers.is_peer(pods[2]), 1000),
+        "a pod of the rules changes": _cpu_ms(lambda _: render(PolicyPeers(pods, namespaces), rules, "node-1", "")),
+    }
+
+
+def nftables(count: int) -> dict[str, float]:
+    """Services with ten endpoints each; the proxy of one node"""
+
+    def service(number: int) -> Service:
+        spec = {"clusterIP": _address(96, number), "ports": [{"port": 80}]}
+        return msgspec.convert({"metadata": {"name": f"s{number}", "namespace": "d"}, "spec": spec}, Service)
+
+    def slice_(number: int, first: int) -> EndpointSlice:
+        meta = {"name": f"s{number}", "namespace": "d", "labels": {"kubernetes.io/service-name": f"s{number}"}}
+        endpoints = [{"addresses": [_address(0, first + each)]} for each in range(10)]
+        document = {"metadata": meta, "addressType": "IPv4", "ports": [{"port": 80}], "endpoints": endpoints}
+        return msgspec.convert(document, EndpointSlice)
+
+    services, host = list(map(service, range(count))), HostNodes()
+    renderer, changes = Renderer(), NftChanges("10.0.0.0/12")
+    changes.script(renderer.render(services, [slice_(number, 10 * number) for number in range(count)], host))
+
+    def change(number: int) -> None:
+        assert changes.script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
+
+    return {"an endpoint changes": _cpu_ms(change)}
+
+
+def large_service(count: int) -> dict[str, float]:
+    """pods of one ReplicaSet and Service"""
+    controllers = {
+        "ReplicaSet": [ReplicaSetController],
+        "EndpointSlices": [EndpointSliceController],
+        "Endpoints": [EndpointsController],
+    }
+    return {
+        f"a pod is replaced, 10 a second: {name}": run_virtual(_replace_pods(count, which))
+        for name, which in controllers.items()
+    }
+
+
+async def _replace_pods(count: int, controllers: list[Any]) -> float:
+    api, labels = PlainApi(), {"app": "web"}
+    pods = Pods(api, nodes=1, rate=1e6)
+    api.on_pod = pods.for_controllers
+    api.put("nodes", node(0))
+    api.put("services", {"metadata": {"name": "web", "namespace": "d"}, "spec": EXTRAS["service"][1]})
+    spec = {"replicas": count, "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}}
+    api.put("replicasets", {"metadata": {"name": "web", "namespace": "d", "uid": "web"}, "spec": spec})
+    owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
+
+    def add(number: int) -> None:
+        pods.create({"name": f"p{number}", "namespace": "d", "labels": labels, "ownerReferences": [owner]})
+        pods.start(f"p{number}", "n0")
+
+    for number in range(count):
+        add(number)
+    config, client = Config(leader_elect=False), Client(api, field_manager="bench")
+    rng = random.Random(1)
+    manager = make_manager(config, client, clock=LoopClock(), rng=rng, identity="bench", controllers=controllers)
+    task = asyncio.ensure_future(manager.run())
+    await asyncio.sleep(30)
+    begun_s, replaced = time.process_time() - api.cpu_s, 100
+    for number in range(replaced):
+        pods.delete(f"p{number}")
+        if ReplicaSetController not in controllers:
+            add(count + number)
+        await asyncio.sleep(0.1)
+    used_s = time.process_time() - api.cpu_s - begun_s
+    task.cancel()
+    await asyncio.wait([task])
+    return 1000 * used_s / replaced
+
+
+CASES = {policies: (100, 3000), nftables: (1000, 5000), large_service: (1000, 5000)}
