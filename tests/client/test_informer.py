@@ -33,6 +33,16 @@ def test_a_list_is_told_as_its_differences():
     assert store.revision == 9
 
 
+def test_a_large_list_is_taken_in_steps_and_its_revision_with_the_last():
+    store = Store()
+    steps = store.replace_in_steps([configmap(f"c{number}", 1) for number in range(2500)], 7)
+    assert [(len(changes), len(store.items), store.revision) for changes in steps] == [
+        (1000, 1000, 0),
+        (1000, 2000, 0),
+        (500, 2500, 7),
+    ]
+
+
 def test_an_object_made_anew_under_its_name_is_told_as_deleted_and_added():
     store: Store[ConfigMap] = Store()
     store.replace([configmap("a", 1, uid="old")], 1)

@@ -14,7 +14,7 @@ Handlers are plain functions that must not block: let them add a key to a queue.
 import asyncio
 import random
 from asyncio import sleep
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Any, Generic
@@ -38,6 +38,7 @@ log = get_logger(__name__)
 Handler = Callable[[str, Any, Any], None]
 """Called with (type, old, new). The type is ADDED (old is None), MODIFIED, or DELETED (new is the last known state)."""
 
+_STEP_CHANGES = 1000  # of a list
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
 _PAGE_OBJECTS = 2000  # A larger response would block the API server and this process for too long.
@@ -67,8 +68,12 @@ class Store(Generic[T]):
     def replace(self, items: Iterable[T], revision: int) -> list[Change[T]]:
         """Replace all objects by those of a list. Returns the changes; none if the list is older than the current
         state."""
+        return [change for changes in self.replace_in_steps(items, revision) for change in changes]
+
+    def replace_in_steps(self, items: Iterable[T], revision: int) -> Iterator[list[Change[T]]]:
+        """Do as `replace`, and yield the changes of each step. The store reaches `revision` with the last one."""
         if revision < self.revision:
-            return []
+            return
         listed = {key_of(obj): obj for obj in items}
         changes = [Change("DELETED", key, old, old) for key, old in self.items.items() if key not in listed]
         for key, new in listed.items():
@@ -79,11 +84,13 @@ class Store(Generic[T]):
                 changes += [Change("DELETED", key, old, old), Change("ADDED", key, None, new)]
             elif _revision(old) < _revision(new):
                 changes.append(Change("MODIFIED", key, old, new))
-        for change in changes:
-            self._take(change)
-        self.revision = revision
-        self.must_list = False
-        return changes
+        for start in range(0, len(changes) or 1, _STEP_CHANGES):
+            step = changes[start : start + _STEP_CHANGES]
+            for change in step:
+                self._take(change)
+            if start + _STEP_CHANGES >= len(changes):
+                self.revision, self.must_list = revision, False
+            yield step
 
     def apply(self, type_: str, obj: T, revision: int) -> Change[T] | None:
         """Apply a watch event. Returns None if it changes nothing. (The API server writes one object per revision.)"""
@@ -262,7 +269,10 @@ class Informer(Generic[T]):
         if listed.revision < self.revision:
             # This happens when etcd was restored from an old backup, or a cache in front of it is stale.
             raise errors.timeout(f"the list is at revision {listed.revision}, but {self.revision} has been seen")
-        self._notify(self.store.replace(listed.items, listed.revision))
+        for changes in self.store.replace_in_steps(listed.items, listed.revision):
+            self._notify(changes)
+            if self.store.must_list:
+                await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
         self._wake()
         self.synced.set()
 

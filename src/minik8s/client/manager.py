@@ -23,6 +23,8 @@ from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
 
+_STEP_OBJECTS = 2000
+
 
 class Manager:
     """Runs the controllers of the component `name`. Of several processes with the same Lease, one is active."""
@@ -90,11 +92,14 @@ class Manager:
         for each in shown:
             await each
         # Changes during the previous leader's term are processed once more.
-        for queue, watch, informer in self._watches:
-            if queue is loop.queue:
-                for obj in informer.items.values():
-                    for key in watch.keys(obj):
-                        queue.add(key)
+        shared = set(self.informers.values())
+        for queue, watch, informer in list(self._watches):
+            for number, name in enumerate(list(informer.items) if queue is loop.queue else (), 1):
+                obj = informer.get(name) if informer in self.followed or informer in shared else None
+                for key in watch.keys(obj) if obj is not None else ():
+                    queue.add(key)
+                if number % _STEP_OBJECTS == 0:
+                    await asyncio.sleep(0)  # Let the Lease be renewed.
         await loop.run()
 
     async def _revision(self) -> int:
