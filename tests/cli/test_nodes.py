@@ -57,6 +57,14 @@ class SlowKubelet:
     """Becomes ready when `ready` is set."""
 
     running = 0
+    is_standing_by = False
+
+    async def stand_by(self) -> None:
+        self.is_standing_by = True
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self.is_standing_by = False
 
     def __init__(self) -> None:
         self.ready = asyncio.Event()
@@ -75,6 +83,7 @@ def test_many_nodes_start_one_after_the_other() -> None:
         running = asyncio.create_task(Nodes(kubelets, []).run())  # type: ignore[arg-type]
         await until(lambda: SlowKubelet.running >= _STARTING_MAX)
         assert SlowKubelet.running == _STARTING_MAX
+        assert [name for name, kubelet in kubelets.items() if kubelet.is_standing_by] == list(kubelets)[-2:]
         kubelets["n3"].ready.set()
         await until(lambda: SlowKubelet.running == _STARTING_MAX + 1)
         kubelets["n5"].ready.set()

@@ -80,8 +80,10 @@ class Nodes:
                 beneath.create_task(runtime.run())
             async with asyncio.TaskGroup() as group:
                 starting = asyncio.Semaphore(_STARTING_MAX)
-                for kubelet in self._kubelets.values():
+                waiting = [(kubelet, group.create_task(kubelet.stand_by())) for kubelet in self._kubelets.values()]
+                for kubelet, standing_by in waiting:
                     await starting.acquire()
+                    standing_by.cancel()
                     group.create_task(kubelet.run())
                     group.create_task(_release_when_ready(kubelet, starting))
                 for devices in self._devices:

@@ -360,6 +360,11 @@ class Kubelet:
             await self._handlers.close()
             await self._cri.close()
 
+    async def stand_by(self) -> None:
+        """Keeps a node that has run before from being marked as lost, until cancelled. Call it before `run`."""
+        if self._config.root.exists():
+            await self._heartbeat.keep_former_lease()
+
     def _follow_names(self, group: asyncio.TaskGroup) -> None:
         """Keeps the Services in pods' hosts files up to date.
 

@@ -1,7 +1,7 @@
 """A pod sandbox: the environment of a pod's containers on the node. The engine creates its resources."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from minik8s.node.runtime.state import SandboxRecord
 from minik8s.wire.cri import api_pb2 as cri
@@ -13,7 +13,6 @@ class Sandbox:
     def __init__(self, record: SandboxRecord) -> None:
         self.record = record
         self.config = cri.PodSandboxConfig.FromString(record.config)
-        self.labels = dict(self.config.labels)
         self.uid = self.config.metadata.uid
         self._status: tuple[tuple[bool, str, tuple[str, ...]], bytes] | None = None  # encoded, which is smaller
         self.starting: asyncio.Future[Sequence[str]] | None = None
@@ -22,6 +21,11 @@ class Sandbox:
         """Whether it is being stopped, so that no containers can start in it."""
         self.stopping = asyncio.Lock()
         """Prevents concurrent stops in the engine."""
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The labels in its configuration."""
+        return self.config.labels
 
     @property
     def state(self) -> "cri.PodSandboxState":

@@ -4,12 +4,13 @@ import asyncio
 import random
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import PODS
 from minik8s.client.client import Client
-from minik8s.node.kubelet.pods.status_manager import StatusManager
+from minik8s.node.kubelet.pods.status_manager import StatusManager, send_status
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.node.kubelet.factories import make_pod, running, view
 from tests.node.kubelet.statuses import status_of
@@ -28,6 +29,26 @@ async def test_reports_end_when_another_pod_has_the_name():
         async with asyncio.timeout(5):
             await reports.run()
         assert (await client.get(PODS, "web-0", namespace="default")).status.phase == "Pending"
+
+
+@scenario
+async def test_after_a_restart_of_the_kubelet_only_a_changed_status_is_sent():
+    async with local_api() as api:
+        client = Client(api.as_user(ADMIN), field_manager="test")
+        spec = {"containers": [{"name": running().name, "image": "x"}], "automountServiceAccountToken": False}
+        pod = await client.create(PODS, {"metadata": {"name": "web-0"}, "spec": spec}, namespace="default")
+        status = status_of(pod, view(running()))
+        pod = await send_status(client, pod.metadata, status)
+        unready = [each | {"status": "False"} for each in status["conditions"]]
+        restarted = [each | {"restartCount": 1} for each in status["containerStatuses"]]
+        for change in ({}, {"podIP": None}, {"conditions": unready}, {"containerStatuses": restarted}):
+            requests = AsyncMock()
+            requests.patch.return_value = pod
+            reports = StatusManager(requests, pod, rng=random.Random(1))
+            reports.show(status | change)
+            reports.delete()
+            await reports.run()
+            assert requests.patch.call_count == len(change)
 
 
 def test_a_pod_that_starts_at_once_is_reported_once():

@@ -105,6 +105,17 @@ class Heartbeat:
             group.create_task(self._keep_status())
             group.create_task(self._keep_lease())
 
+    async def keep_former_lease(self) -> None:
+        """Renews the Lease of an earlier start until cancelled, for a kubelet that waits for its turn to run."""
+        while True:
+            patch = {"spec": {"renewTime": micro_timestamp(self._clock)}}
+            try:
+                await self._client.patch(LEASES, self._machine.name, patch, namespace=LEASE_NAMESPACE)
+            except StatusError as error:
+                if error.reason == "NotFound":
+                    return
+            await sleep(next_renewal_s(self._clock.monotonic_s(), self._lease_duration_s / RENEWALS))
+
     async def _register(self) -> None:
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
         while True:

@@ -19,6 +19,7 @@ MISSING = "fake.minik8s.io/missing"
 MISSING_BY_SETTING = "ignore, by a setting of the nodes"
 COMPLETION = "fake.minik8s.io/completion"
 DAY_S = 86400
+_SHARED_PARTS_MAX = 4096
 ROOT_CA = "kube-root-ca.crt"
 """The ConfigMap that a controller creates in every namespace."""
 _OWN_KINDS = frozenset(
@@ -34,9 +35,29 @@ class _UnmanagedMetadata(ObjectMeta):
 
 
 class _UnmanagedPod(Pod):
-    """A pod without managedFields."""
+    """A pod without managedFields, which shares the parts that pods of one template have in common."""
 
     metadata: _UnmanagedMetadata | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _share(self.metadata, "labels", "ownerReferences")
+        _share(self.spec, "tolerations")
+        _share(self.status, "conditions")
+        for volume in (self.spec and self.spec.volumes) or ():
+            _share(volume, "projected")
+
+
+_shared_parts: dict[tuple[str, bytes], Any] = {}
+
+
+def _share(owner: Any, *fields: str) -> None:
+    """Replaces the values of these fields by equal ones that other pods have."""
+    if len(_shared_parts) > _SHARED_PARTS_MAX:
+        _shared_parts.clear()
+    for name in fields:
+        if value := getattr(owner, name, None):
+            setattr(owner, name, _shared_parts.setdefault((name, msgspec.json.encode(value)), value))
 
 
 SIMULATED_PODS: Kind[Any] = PODS.read_as(_UnmanagedPod)

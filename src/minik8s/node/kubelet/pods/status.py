@@ -7,6 +7,7 @@ false, zero or empty.
 
 from collections.abc import Sequence
 from datetime import datetime
+from functools import lru_cache
 from typing import Any
 
 from minik8s.api.core_v1 import Pod
@@ -257,15 +258,22 @@ def _condition(pod: Pod, type_: str, is_true: bool, reason: str, message: str, *
         changed = _time_of(old.lastTransitionTime)
     else:
         changed = time_text(now_s)
-    document: Document = {
+    return _condition_document(type_, status, changed, (pod.metadata and pod.metadata.generation) or 0, reason, message)
+
+
+@lru_cache(maxsize=1024)
+def _condition_document(type_: str, status: str, changed: str, generation: int, reason: str, message: str) -> Document:
+    """Returns a condition that pods share. Do not modify it."""
+    return {
         "type": type_,
         "status": status,
         "lastProbeTime": None,
         "lastTransitionTime": changed,
-        "observedGeneration": (pod.metadata.generation if pod.metadata else 0) or 0,
+        "observedGeneration": generation,
+        # Explicitly null, so that an earlier reason is removed.
+        "reason": reason or None,
+        "message": message or None,
     }
-    # Explicitly null, so that an earlier reason is removed.
-    return document | {"reason": reason or None, "message": message or None}
 
 
 def _time_of(at: datetime | str) -> str:

@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import ObjectMeta, document_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
@@ -73,6 +73,8 @@ class StatusManager:
         self._backoff = Backoff(rng, first_s=0.2, max_s=5.0)
         self._desired: dict[str, Any] | None = None
         self._sent: dict[str, Any] | None = None
+        # A pod of an earlier kubelet usually has the right status already.
+        self._former = pod.status if pod.status and pod.status.startTime else None
         self._revision = 0  # of the pod with the status that was sent last
         self._must_delete = False
         self._changed = CompactEvent()
@@ -137,6 +139,9 @@ class StatusManager:
 
     async def _send(self) -> None:
         status = self._desired
+        former, self._former = self._former, None
+        if former and status is not None and _is_applied(status, document_of(former)):
+            self._sent = status
         if status is not None and status != self._sent:
             sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
             self._sent, self._revision = status, int(sent.metadata.resourceVersion or 0)
@@ -165,6 +170,22 @@ def _is_starting(status: dict[str, Any]) -> bool:
 def _without_generations(status: dict[str, Any]) -> dict[str, Any]:
     conditions = [each | {"observedGeneration": 0} for each in status.get("conditions") or ()]
     return status | {"observedGeneration": 0, "conditions": conditions}
+
+
+def _is_applied(patch: dict[str, Any], document: dict[str, Any]) -> bool:
+    """Whether a strategic merge patch of a status would certainly change nothing."""
+    for name, value in patch.items():
+        current = document.get(name)
+        if name == "conditions":
+            by_type = {condition["type"]: condition for condition in current or ()}
+            is_same = all(_is_applied(condition, by_type.get(condition["type"], {})) for condition in value)
+        elif isinstance(value, dict) and isinstance(current, dict):
+            is_same = _is_applied(value, current)
+        else:
+            is_same = document_of(value) == current
+        if not is_same:
+            return False
+    return True
 
 
 def _is_gone(error: StatusError) -> bool:
