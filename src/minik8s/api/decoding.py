@@ -30,7 +30,7 @@ def reader(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
     It raises msgspec.ValidationError for values of a wrong type. A model may have its own: `from_json`.
     """
     if own := getattr(model, "from_json", None):
-        return own  # type: ignore[no-any-return]
+        return own
     decode = msgspec.json.Decoder(model).decode
 
     def read(text: bytes | msgspec.Raw) -> T:

@@ -40,7 +40,7 @@ class _Metadata(ObjectMeta):
     managedFields: None = field(default=None, name="-managedFields")  # No key has this name, so the value is skipped.
 
 
-class _ContainerStatus(ContainerStatus, kw_only=True):
+class _ContainerStatus(ContainerStatus, kw_only=True):  # type: ignore[call-arg]
     """The status of a container, without its IDs and mounts."""
 
     imageID: str = field(default="", name="-imageID")
@@ -119,4 +119,4 @@ def _spec(text: bytes) -> PodSpec:
         spec: PodSpec = _template(text.replace(node[0], b'"nodeName":"%s"' % _SOME_NODE.encode()))
         if spec.nodeName == _SOME_NODE:
             return replace(spec, nodeName=sys.intern(node[1].decode()))
-    return _template(text)  # type: ignore[no-any-return]
+    return _template(text)

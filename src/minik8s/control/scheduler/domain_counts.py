@@ -32,7 +32,8 @@ class DomainCountsCache(Generic[Node]):
 
     def get(self, key: Hashable, count: Callable[[], DomainCounts[Node]]) -> dict[str, int]:
         """Returns the counts that `key` identifies, and calls `count` if they are not kept. Do not modify them."""
-        kept = self._kept[key] = self._kept.pop(key, None) or count()
+        kept = self._kept.pop(key, None)
+        kept = self._kept[key] = kept or count()
         if len(self._kept) > _KEPT_MAX:
             del self._kept[next(iter(self._kept))]
         return kept.counts

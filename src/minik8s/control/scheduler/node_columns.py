@@ -32,7 +32,8 @@ class NodeColumns(list[Node]):
 
     def values(self, key: Hashable, compute: Callable[[Node], Value], start: int, count: int) -> list[Value]:
         """Returns the values of consecutive nodes."""
-        values, different = self._columns[key] = self._columns.pop(key, None) or ([None] * len(self), {})
+        kept = self._columns.pop(key, None)
+        values, different = self._columns[key] = kept or ([None] * len(self), {})
         if len(self._columns) > _COLUMNS_MAX:
             del self._columns[next(iter(self._columns))]
         if len(different) > len(self):

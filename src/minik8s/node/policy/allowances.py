@@ -72,7 +72,8 @@ class PolicyPeers:
         """Whether a pod, which may be a new one, belongs to the peers of the allowances that were yielded so far."""
         namespace, labels = _namespace(pod), pod.metadata.labels or {}
         namespace_labels = self._namespaces.get(namespace) or {}
-        places = [namespace, *(each for each in self._namespace_selectors if each.matches(namespace_labels))]
+        places: list[str | ParsedLabelSelector] = [namespace]
+        places += [each for each in self._namespace_selectors if each.matches(namespace_labels)]
         return any(selector.matches(labels) for place in places for selector in self._resolved.get(place, ()))
 
     def _note_peer(self, place: str | ParsedLabelSelector, pods: ParsedLabelSelector) -> None:
