@@ -5,10 +5,26 @@ import asyncio
 
 import pytest
 
-from tests.bench import api, catchup, fairness, large, scale, schedule, scheduler, start, sweep, ui, writes
+from tests.bench import (
+    api,
+    catchup,
+    fairness,
+    growth,
+    growth_parts,
+    large,
+    large_deployment,
+    scale,
+    schedule,
+    scheduler,
+    start,
+    sweep,
+    ui,
+    writes,
+)
 from tests.bench.h2load import has_h2load
 from tests.bench.store import ECHOED, OTHERS, UNARY, run
 from tests.chaos.cluster import has_etcd
+from tests.sim.store.virtual_loop import run as run_virtual
 
 
 @pytest.mark.slow
@@ -105,3 +121,16 @@ def test_a_sweep_is_measured():
     found = sweep.measure(1, ["--clusters=2", *arguments])
     assert (found["disturbances"], found["findings"]) == (len(only), 0)
     assert found["cpu_s"] > 0 and found["peak_memory_mib"] > 0
+
+
+def test_the_parts_of_growth_have_a_row_for_each_figure():
+    results = {part.__name__: {scale.OURS: [part(12)] * 2} for part in (growth_parts.policies, growth_parts.nftables)}
+    lines = list(growth.table(results))
+    assert [line.partition(":")[0] for line in lines[1:] if not line.startswith(" ")] == ["policies", "nftables"]
+    assert len(lines) == 6
+
+
+@pytest.mark.parametrize("component", ["controllers", "scheduler"])
+def test_a_large_deployment_is_created_and_deleted(component):
+    figures = run_virtual(large_deployment.measure(component, 2, 5, extras=large_deployment.EXTRAS))
+    assert figures["created"]["writes"] > 0
