@@ -1,9 +1,15 @@
 """Members take their snapshots at different places."""
 
-from minik8s.kit.time.clock import SystemClock
+import asyncio
+from pathlib import Path
+
+from minik8s.kit.time.clock import LoopClock, SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
+from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.journal import Journal, State
 from minik8s.store.raft.snapshotter import RaftSnapshotter
+from tests.sim.store.virtual_loop import run
+from tests.sim.store.world import CALM, Disk, Machine, World
 from tests.store.raft.members import configs
 
 
@@ -22,3 +28,21 @@ def test_no_two_members_take_snapshots_at_the_same_place(tmp_path):
         "b": [1000, 4000, 7000, 10000, 13000],
         "c": [2000, 5000, 8000, 11000, 14000],
     }
+
+
+def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
+    async def main():
+        world, journal = World(1, faults=CALM), Journal()
+        config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), snapshot_entries=100)
+        keeper = RaftSnapshotter(
+            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
+        )
+        task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
+        for index in range(1, 390):
+            journal.add(b"x", index, 1)
+            keeper.applied(index, 1)
+            await asyncio.sleep(0.002)
+        task.cancel()
+        return world.tally.snapshots
+
+    assert run(main()) == 3

@@ -51,12 +51,19 @@ class RaftSnapshotter:
         self._sending = sending
         self._snapshot_index = snapshot_index
         self._applied_bytes = 0
+        self._plan: tuple[int, int] | None = None
+        """The indexes of the snapshot and of the configuration from which the next two were computed."""
+        self._due_index, self._due_bytes = 0, 0.0
         self._due = asyncio.Event()
 
     def applied(self, index: int, size_bytes: int) -> None:
         """Record an applied entry. Starts a snapshot if the log has grown enough."""
         self._applied_bytes += size_bytes
-        if index >= self._next_index() or self._applied_bytes >= self._config.snapshot_bytes * (1 + self._share()):
+        plan = (self._snapshot_index, self._journal.configured_at)
+        if plan != self._plan:
+            self._plan = plan
+            self._due_index, self._due_bytes = self._next_index(), self._config.snapshot_bytes * (1 + self._share())
+        if index >= self._due_index or self._applied_bytes >= self._due_bytes:
             self._due.set()
 
     def installed(self, index: int) -> None:
@@ -68,10 +75,11 @@ class RaftSnapshotter:
         """Take snapshots until cancelled. Raises LogWriteFailed."""
         while True:
             await self._due.wait()
-            self._due.clear()
             index = applied_index()
             if index > self._snapshot_index:
                 await self._take(index)
+            # Only now: every entry that was applied meanwhile has found the same snapshot due.
+            self._due.clear()
 
     def _share(self) -> float:
         """The position of this member among all members, from 0 to 1."""
