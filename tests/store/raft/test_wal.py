@@ -1,6 +1,7 @@
 """The log on disk: what crashes leave is read back, what they cannot leave is refused."""
 
 import contextlib
+import fcntl
 import os
 import resource
 import signal
@@ -54,13 +55,66 @@ def files(path):
     return sorted((path / "wal").glob("*.wal"))
 
 
-def test_a_log_that_is_not_synced_outlives_its_process(tmp_path, monkeypatch):
-    def fdatasync(descriptor):
-        raise AssertionError("synced")
+def killed(path, groups):
+    """The bytes of a log whose process is killed, and where its frames end."""
+    disk = segments(path)
+    journal = Journal(disk.open())
+    for command in groups:
+        journal.add(command, journal.last_index + 1, 1)
+        append(disk, journal)
+    data = files(path)[0].read_bytes()
+    disk.close()
+    return data, files(path)[0].stat().st_size
 
-    monkeypatch.setattr(os, "fdatasync", fdatasync)
-    write(tmp_path, [[b"a"], [b"b"]], is_synced=False, segment_bytes=1)
-    assert commands(read(tmp_path)) == [b"a", b"b"]
+
+@pytest.mark.parametrize("is_synced", [True, False])
+def test_every_write_is_synced_unless_that_is_turned_off(tmp_path, monkeypatch, is_synced):
+    pwrite, syncs = os.pwrite, set()
+
+    def record(descriptor, data, offset):
+        syncs.add(bool(fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_DSYNC))
+        return pwrite(descriptor, data, offset)
+
+    monkeypatch.setattr(os, "pwrite", record)
+    write(tmp_path, [[b"a"], [b"b"]], is_synced=is_synced, segment_bytes=1)
+    write(tmp_path, [[b"c"]], is_synced=is_synced)
+    assert commands(read(tmp_path)) == [b"a", b"b", b"c"]
+    assert syncs == {is_synced}
+
+
+def test_frames_overwrite_zeros_which_a_start_removes(tmp_path):
+    shorter, _ = killed(tmp_path / "shorter", [b"one"])
+    data, end = killed(tmp_path, [b"one", b"two"])
+    assert len(data) == len(shorter) > end
+    files(tmp_path)[0].write_bytes(data)
+    write(tmp_path, [[b"three"]], segment_bytes=1)
+    assert commands(read(tmp_path)) == [b"one", b"two", b"three"]
+
+
+def test_frames_of_all_sizes_are_read_back_after_a_kill(tmp_path):
+    groups = [b"x" * size for size in (10, 100_000, 10, 60_000, 8000, 8000, 20_000, 10)]
+    data, _ = killed(tmp_path, groups)
+    files(tmp_path)[0].write_bytes(data)
+    assert commands(read(tmp_path)) == groups
+
+
+def test_zeros_after_the_last_frame_do_not_excuse_a_flipped_bit_in_it(tmp_path):
+    _, start = killed(tmp_path / "shorter", [b"one"])
+    data, end = killed(tmp_path, [b"one", b"x" * 600])
+    for offset in [*range(start, start + 30), end - 1]:
+        files(tmp_path)[0].write_bytes(data[:offset] + bytes([data[offset] ^ 0x10]) + data[offset + 1 :])
+        with pytest.raises(LogCorrupt, match="checksum is wrong"):
+            read(tmp_path)
+
+
+@pytest.mark.parametrize("length", range(380, 440, 3))  # The header of the last frame moves across the end of a sector.
+def test_a_frame_of_which_any_sector_is_missing_among_zeros_is_torn(tmp_path, length):
+    _, start = killed(tmp_path / "shorter", [b"y" * length])
+    data, end = killed(tmp_path, [b"y" * length, b"x" * 1100])
+    for sector in range(start - start % 512, end, 512):
+        first, last = max(sector, start), sector + 512
+        files(tmp_path)[0].write_bytes(data[:first] + bytes(last - first) + data[last:])
+        assert commands(read(tmp_path)) == [b"y" * length]
 
 
 def test_a_segment_begins_with_the_state_before_its_first_group(tmp_path):
@@ -217,7 +271,7 @@ def test_a_failed_write_says_so_and_what_was_acknowledged_is_there_after(tmp_pat
     old = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
     resource.setrlimit(resource.RLIMIT_FSIZE, (files(tmp_path)[0].stat().st_size + 50, limits[1]))
     try:
-        journal.add(b"x" * 1000, 2, 1)
+        journal.add(b"x" * 100_000, 2, 1)
         with pytest.raises(LogWriteFailed, match=r"cannot write the log in .*: File too large"):
             append(disk, journal)
     finally:

@@ -14,6 +14,7 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import State
+from minik8s.store.raft.log_thread import LogThread
 from minik8s.store.raft.snapshots import Draft, Header, Snapshots
 from minik8s.store.raft.wal import LogSegments
 
@@ -79,7 +80,9 @@ class FileDisk:
     The file `initial-cluster-state` contains `new` or `existing`, the flag at the member's first start. As in etcd, the
     flag has no effect later.
 
-    Threads do the writing: fdatasync would block the event loop, and writing a snapshot would block the log.
+    Threads do the writing: fdatasync would block the event loop, and writing a snapshot would block the log. Only a
+    member that starts alone and does not sync writes its log on the event loop: it has no heartbeats to miss, and
+    passing a write to a thread costs more than the write.
     """
 
     def __init__(self, config: RaftConfig) -> None:
@@ -92,20 +95,28 @@ class FileDisk:
         self._snapshots = Snapshots(config.data_dir / "snap")
         self._first_state = config.data_dir / "initial-cluster-state"
         self._joins = config.joins
-        self._log_thread: ThreadPoolExecutor | None = None
+        self._writes_in_thread = not config.unsafe_no_fsync or len(config.peers) > 1
+        self._is_dropping = False
+        self._log_thread: LogThread | None = None
         self._snapshot_thread: ThreadPoolExecutor | None = None
 
     async def open(self) -> State:
-        self._log_thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="wal")
+        self._log_thread = LogThread()
         self._snapshot_thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="snap")
-        return await asyncio.get_running_loop().run_in_executor(self._log_thread, self._open)
+        return await self._log_thread.call(self._open)
 
     async def append(self, group: bytes, preamble: bytes, last_index: int) -> None:
-        loop = asyncio.get_running_loop()
-        await loop.run_in_executor(self._log_thread, self._segments.append, group, preamble, last_index)
+        assert self._log_thread
+        if self._writes_in_thread or self._is_dropping:
+            await self._log_thread.call(self._segments.append, group, preamble, last_index)
+        else:
+            self._segments.append(group, preamble, last_index)
 
     async def drop(self, index: int) -> None:
-        await asyncio.get_running_loop().run_in_executor(self._log_thread, self._segments.drop, index)
+        assert self._log_thread
+        self._is_dropping = True  # Only one thread at a time may use the segments.
+        await self._log_thread.call(self._segments.drop, index)
+        self._is_dropping = False
 
     def chunks(self) -> Iterator[bytes]:
         return self._snapshots.chunks()
@@ -117,9 +128,10 @@ class FileDisk:
         return FileReader(*self._snapshots.reader(), self._in_thread) if self._snapshots.current else None
 
     def close(self) -> None:
-        for thread in (self._log_thread, self._snapshot_thread):
-            if thread:
-                thread.shutdown(wait=True)
+        if self._log_thread:
+            self._log_thread.close()
+        if self._snapshot_thread:
+            self._snapshot_thread.shutdown(wait=True)
         self._segments.close()
 
     def _open(self) -> State:

@@ -2,16 +2,20 @@
 
     DIR/wal/0000000000000001.wal …   frame = length, number, CRC of the payload, CRC of these three; payload
 
-Each frame contains a group of records, and is written with one fdatasync. The first frame of a segment contains the
-member's name and, from format 2 on, a format: `NAME\\0FORMAT`. That stays so in every format, and is read before
+Each frame contains a group of records, and is durable after one write (O_DSYNC). The first frame of a segment contains
+the member's name and, from format 2 on, a format: `NAME\\0FORMAT`. That stays so in every format, and is read before
 anything else.
 
 Frames are numbered without gaps across segments. A frame is written only after the previous one is durable. So a crash
 can damage only the last frame, by cutting it short or leaving sectors of zeros. Such a torn frame is removed. Any other
 damage is not from a crash: the member refuses to start, and names the file and the offset. The functions block; disk.py
 calls them in a separate thread.
+
+A write that makes a file longer also has to sync the file's size and blocks. So such a write adds zeros, which the next
+frames overwrite. The zeros are removed when the segment is closed, or after a crash, like a torn frame.
 """
 
+import contextlib
 import errno
 import fcntl
 import os
@@ -39,6 +43,8 @@ log = get_logger(__name__)
 FORMAT = 1
 _SECTOR_BYTES = 512
 _LOWEST_NUMBER = 1
+_ZEROS = bytes(64 << 10)
+_SMALL_FRAME_BYTES = len(_ZEROS) // 8  # Few larger frames would fit into the zeros.
 
 
 def _is_torn(data: bytes, offset: int) -> bool:
@@ -49,8 +55,10 @@ def _is_torn(data: bytes, offset: int) -> bool:
     length = head_length(data, offset)
     if length is not None and offset + HEAD_BYTES + length > len(data):
         return True
+    # Zeros after the frame say nothing about it.
+    end = offset + HEAD_BYTES + (length or 0)
     first = offset + -offset % _SECTOR_BYTES
-    sectors = [data[offset:first], *(data[at : at + _SECTOR_BYTES] for at in range(first, len(data), _SECTOR_BYTES))]
+    sectors = [data[offset:first], *(data[at : at + _SECTOR_BYTES] for at in range(first, end, _SECTOR_BYTES))]
     return any(sector and not any(sector) for sector in sectors)
 
 
@@ -104,11 +112,14 @@ class LogSegments:
         self._member = member.encode()
         self._segment_bytes = segment_bytes
         self._is_synced = is_synced
+        self._flags = os.O_WRONLY | os.O_CLOEXEC | (os.O_DSYNC if is_synced else 0)
         self._next_number = _LOWEST_NUMBER
         self._next_segment = 1
         self._size_bytes = 0
-        self._highest: dict[Path, int] = {}
-        """The index of the last entry in each segment, oldest segment first. May be too high."""
+        """Where the frames in the newest segment end."""
+        self._zeros_end = 0
+        self._highest: dict[int, int] = {}
+        """The index of the last entry by number of the segment, oldest segment first. May be too high."""
         self._file: int | None = None
         self._lock: int | None = None
 
@@ -134,10 +145,8 @@ class LogSegments:
             if self._file is None or self._size_bytes >= self._segment_bytes:
                 self._start_segment(preamble)
             self._write(group)
-            if self._is_synced:
-                os.fdatasync(self._need_file())
-            path = self._path(self._next_segment - 1)
-            self._highest[path] = max(self._highest.get(path, 0), last_index)
+            segment = self._next_segment - 1
+            self._highest[segment] = max(self._highest.get(segment, 0), last_index)
         except OSError as error:
             # After a failed fsync the kernel may have dropped the pages: a second fsync could wrongly report success.
             reason = error.strerror or errno.errorcode.get(error.errno or 0, "I/O error")
@@ -148,15 +157,18 @@ class LogSegments:
 
     def drop(self, index: int) -> None:
         """Delete the oldest segments that contain no entry from `index` on; never the newest segment."""
-        for path in list(self._highest)[:-1]:
-            if self._highest[path] >= index:
+        for segment in list(self._highest)[:-1]:
+            if self._highest[segment] >= index:
                 break
             # Delete the oldest first, and make each deletion durable before the next: a gap would look like damage.
-            path.unlink()
+            self._path(segment).unlink()
             sync_directory(self.directory)
-            del self._highest[path]
+            del self._highest[segment]
 
     def close(self) -> None:
+        if self._file is not None and self._zeros_end > self._size_bytes:
+            with contextlib.suppress(OSError):  # The next start removes the zeros, too.
+                os.ftruncate(self._file, self._size_bytes)
         for descriptor in (self._file, self._lock):
             if descriptor is not None:
                 os.close(descriptor)
@@ -167,24 +179,32 @@ class LogSegments:
         return self._file
 
     def _write(self, payload: bytes) -> None:
-        data = memoryview(frame(self._next_number, payload))
+        data = frame(self._next_number, payload)
+        offset, end = self._size_bytes, self._size_bytes + len(data)
+        if self._is_synced and end > self._zeros_end and len(data) <= _SMALL_FRAME_BYTES:
+            data += _ZEROS
+            self._zeros_end = offset + len(data)
+        while offset < end:
+            written = os.pwrite(self._need_file(), data, offset)
+            data, offset = data[written:], offset + written
         self._next_number += 1
-        self._size_bytes += len(data)
-        while data:
-            data = data[os.write(self._need_file(), data) :]
+        self._size_bytes = end
 
     def _start_segment(self, preamble: bytes) -> None:
         if self._file is not None:
+            if self._zeros_end > self._size_bytes:
+                # Zeros in any segment but the last one would look like damage.
+                self._cut(self._path(self._next_segment - 1), self._size_bytes)
             os.close(self._file)
+            self._file = None
         path = self._path(self._next_segment)
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o600)
+        self._file = os.open(path, self._flags | os.O_CREAT | os.O_EXCL, 0o600)
         self._next_segment += 1
-        self._size_bytes = 0
+        self._size_bytes = self._zeros_end = 0
         self._write(self._member)
         self._write(preamble)
         # The file name must be as durable as the data written to the file.
         if self._is_synced:
-            os.fdatasync(self._file)
             sync_directory(self.directory)
 
     def _take_lock(self) -> None:
@@ -211,13 +231,14 @@ class LogSegments:
             is_last = path == paths[-1]
             self._check_owner(path, data)
             frames, good = scan(path, data, expected=expected, is_last=is_last)
-            if good < len(data):
+            if any(data[good:]):
                 log.warning(
                     "removed an incomplete frame at the end of the log",
                     file=str(path),
                     offset=good,
                     size_bytes=len(data) - good,
                 )
+            if good < len(data):
                 self._cut(path, good)
             state.highest = 0
             for _, payload in frames[1:]:
@@ -232,9 +253,12 @@ class LogSegments:
                 paths.pop()
                 break
             expected = frames[-1][0] + 1 if frames else expected
-            self._highest[path] = state.highest
+            self._highest[first + place] = state.highest
             if is_last:
-                self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC)
+                self._file = os.open(path, self._flags)
+                if self._is_synced:
+                    # A killed process may have left a frame in the page cache, and O_DSYNC syncs only new writes.
+                    os.fdatasync(self._file)
                 self._size_bytes = good
         self._next_number = expected or _LOWEST_NUMBER
         self._next_segment = first + len(paths)
