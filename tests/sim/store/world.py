@@ -339,6 +339,9 @@ class World:
             snapshot_entries=80,
             keep_entries=20,
             install_chunk_bytes=40,
+            # Simulated clients are slow. With every other seed, a leader counts as busy most of the time.
+            busy_entries_per_s=300 if self.seed % 2 else 2,
+            busy_round_s=0.03,
         )
         seat.links, seat.machine, seat.disk = Links(self, name), Machine(self), seat.disk.remount()
         seat.node = Node(

@@ -120,6 +120,11 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     max_strangers: int = 32
     """The limit for connections whose peer has not yet proved its identity. Further ones are closed at once."""
 
+    busy_entries_per_s: float = 300.0
+    busy_round_s: float = 0.005
+    """A leader that logs at least `busy_entries_per_s` sends what no write or read waits for only every `busy_round_s`.
+    Watches on followers get events that much later, and a follower that stalls delays writes by two such rounds."""
+
     @property
     def members(self) -> tuple[str, ...]:
         """All names, sorted."""

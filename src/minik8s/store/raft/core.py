@@ -26,6 +26,7 @@ from minik8s.store.raft.messages import (
     TimeoutNow,
     Vote,
 )
+from minik8s.store.raft.pacing import ReplicationPacing
 from minik8s.store.raft.peers import FollowerProgress, Peers
 from minik8s.store.raft.pysync import Member, load
 
@@ -59,31 +60,52 @@ class RaftCore(Peers):
         self._transfer_term = 0
         self._handled_epoch = 0
         self._commit_floor = 0
+        self._pacing = ReplicationPacing(config)
+        self._has_deferred = False
         super().__init__(config, journal, clock)
         if self._is_alone():
             self._SyncObj__raftElectionDeadline = float("-inf")
 
     def next_wake_s(self) -> float:
         """The time when `tick` is due if nothing else happens."""
-        if self.is_leader():
-            return self._SyncObj__newAppendEntriesTime
-        return self._SyncObj__raftElectionDeadline
+        if not self.is_leader():
+            return self._SyncObj__raftElectionDeadline
+        heartbeat_s = self._SyncObj__newAppendEntriesTime
+        return min(heartbeat_s, self._pacing.next_round_s) if self._has_deferred else heartbeat_s
 
     # Events.
 
     def tick(self) -> None:
         """Do what is due: start an election, commit, apply, send heartbeats."""
-        if not self.is_leader() and self._SyncObj__raftElectionDeadline <= self._clock.monotonic_s():
+        self.advance()
+        self.replicate()
+
+    def advance(self) -> None:
+        """Do what `tick` does, except for `replicate`, which the caller does after it has appended entries."""
+        now_s = self._clock.monotonic_s()
+        if self.is_leader():
+            is_due = now_s >= self._SyncObj__newAppendEntriesTime or self._may_commit()
+        elif is_due := now_s >= self._SyncObj__raftElectionDeadline:
             self._campaign()
-        self._drive()
+        # PySyncObj's tick is expensive, and most turns have nothing for it to decide.
+        if is_due:
+            self._drive()
+        elif self._SyncObj__raftLastApplied < self._SyncObj__raftCommitIndex:
+            self._commit_floor = self._SyncObj__raftCommitIndex
+            self._SyncObj__applyLogEntries()
         if self._leaving and not self.is_leader():
             self._say_goodbye()
-        self.replicate()
 
     def append(self, command: bytes) -> None:
         """Propose an entry. This member must be the leader."""
         assert self.is_leader()
         self.journal.add(command, self.journal.last_index + 1, self.term())
+        self._pacing.logged(self._clock.monotonic_s())
+
+    def hurry(self, peer: str, index: int) -> None:
+        """Send a follower the entries up to `index` and their commit without delay, as a client of it waits."""
+        if progress := self._progress.get(peer):
+            progress.awaited_index = max(progress.awaited_index, index)
 
     def change(self, configuration: ClusterConfiguration, command: bytes) -> int:
         """Propose a new configuration of the members, which applies at once. Returns its index. This member must be the
@@ -110,6 +132,7 @@ class RaftCore(Peers):
     def on_connected(self, peer: str) -> None:
         could_win = self._can_win()
         self._SyncObj__onNodeConnected(self._node(peer))
+        self._find_followers()
         if self.is_leader():
             self._SyncObj__newAppendEntriesTime = float("-inf")
             self._rewind(peer)
@@ -118,6 +141,7 @@ class RaftCore(Peers):
 
     def on_disconnected(self, peer: str) -> None:
         self._SyncObj__onNodeDisconnected(self._node(peer))
+        self._find_followers()
         if self.leader() == peer:
             # If a leader is killed, its kernel resets its connections: start an election without waiting for the
             # timeout. If only the connection is broken, PreVote prevents an election.
@@ -227,6 +251,12 @@ class RaftCore(Peers):
 
     # Replication, as follower.
 
+    def on_append(self, peer: str, message: Append) -> bool:
+        """Do the `step` for entries or a heartbeat. Returns whether a `tick` must follow."""
+        before = (self.term(), self.leader(), self.commit_index())
+        self._on_append(peer, message)
+        return self.journal.is_dirty or before != (self.term(), self.leader(), self.commit_index())
+
     def _on_append(self, peer: str, message: Append) -> None:
         if message.term < self.term():
             # Without this response, a leader with an old term would go on: members that hear from a leader do not
@@ -272,6 +302,15 @@ class RaftCore(Peers):
 
     # Replication, as leader.
 
+    def on_ack(self, peer: str, message: Ack) -> bool:
+        """Do the `step` for an acknowledgement. Returns whether a `tick` must follow: to commit, or to send more."""
+        is_routine = message.success and peer in self._progress and not self._progress[peer].is_probing
+        self._on_ack(peer, message)
+        if not is_routine or not self.is_leader() or self._may_commit():
+            return True
+        has_all = self._SyncObj__raftNextIndex.get(self._nodes[peer], 0) > self.journal.last_index
+        return not has_all and not self._has_deferred
+
     def _on_ack(self, peer: str, message: Ack) -> None:
         if message.term != self.term() or not self.is_leader():
             return
@@ -304,20 +343,39 @@ class RaftCore(Peers):
             self._rewind(peer)
 
     def replicate(self, *, is_heartbeat: bool = False) -> None:
-        """Send each follower the entries that it lacks; if this is a heartbeat, send every follower a message."""
-        if not self.is_leader():
+        """Send each follower the entries and the commit index that it lacks, unless they can wait for the next round
+        of a busy leader. If this is a heartbeat, send every follower a message."""
+        self._has_deferred = False
+        if not self.is_leader() or not self._followers:
             return
-        if not is_heartbeat and min(self._SyncObj__raftNextIndex.values(), default=0) > self.journal.last_index:
-            return  # The most common case: all entries are sent.
-        voters, learners = self._SyncObj__otherNodes, self._SyncObj__readonlyNodes
-        for peer in self.connected():
-            if self._nodes[peer] not in voters and self._nodes[peer] not in learners:
-                continue
+        is_round = self._begin_round() or is_heartbeat
+        last_index, commit_index = self.journal.last_index, self._SyncObj__raftCommitIndex
+        for peer, node in self._followers:
             progress = self._progress[peer]
+            next_index = self._SyncObj__raftNextIndex[node]
+            lacks_entries = next_index <= last_index
+            lacks_commit = progress.sent_commit_index < min(commit_index, next_index - 1) and not progress.is_probing
             if is_heartbeat:
                 progress.has_asked = False
-            if not self._send_entries(peer, progress) and is_heartbeat:
-                self._send_append(peer, [])
+            elif not lacks_entries and not lacks_commit:
+                continue
+            if is_round or progress.awaited_index > progress.sent_commit_index:
+                if not self._send_entries(peer, progress) and (is_heartbeat or lacks_commit):
+                    self._send_append(peer, [])
+            elif not (lacks_entries and peer in self._pacing.prompt and self._send_entries(peer, progress)):
+                self._has_deferred = True
+
+    def _begin_round(self) -> bool:
+        """Start a round if one is due. Returns whether all followers are served now."""
+        pacing, now_s = self._pacing, self._clock.monotonic_s()
+        if not pacing.is_busy(now_s):
+            return True
+        if now_s < pacing.next_round_s:
+            return False
+        voters, matches = self._SyncObj__otherNodes, self._SyncObj__raftMatchIndex
+        match_indexes = {peer: matches[node] for peer, node in self._followers if node in voters}
+        pacing.begin_round(now_s, match_indexes, (len(voters) + 1) // 2 + 1)
+        return True
 
     def _send_entries(self, peer: str, progress: FollowerProgress) -> bool:
         """Send a follower the entries that it lacks, as far as the connection takes them. Returns whether any were
@@ -340,11 +398,13 @@ class RaftCore(Peers):
     def _send_append(self, peer: str, entries: list[Entry]) -> None:
         # A heartbeat to a follower that needs a snapshot refers to the first entry that is left in the log.
         previous = max(self._SyncObj__raftNextIndex[self._nodes[peer]] - 1, self.journal.first_index)
+        progress = self._progress[peer]
+        progress.sent_commit_index = min(self.commit_index(), previous + len(entries))
         self._send(
             peer,
             Append(
                 self.term(),
-                self._progress[peer].epoch,
+                progress.epoch,
                 self.commit_index(),
                 previous,
                 self.journal.term_at(previous),
@@ -361,14 +421,21 @@ class RaftCore(Peers):
 
     # Commit and apply.
 
+    def _may_commit(self) -> bool:
+        """As leader: whether its own disk and enough followers may have an entry that is not committed."""
+        commit_index = self._SyncObj__raftCommitIndex
+        if self.journal.durable_index <= commit_index:
+            return False
+        return not self._SyncObj__otherNodes or max(self._SyncObj__raftMatchIndex.values()) > commit_index
+
     def _drive(self) -> None:
         self._commit_floor = self.commit_index()
         self.doTick(0.0)
 
     def _SyncObj__applyLogEntries(self) -> bool:
         """Commit and apply entries. PySyncObj calls this when it has counted the members that have an entry. It counts
-        this member's whole log, but only the part that is on disk may count (S2). Returns whether to tell followers at
-        once.
+        this member's whole log, but only the part that is on disk may count (S2). Returns False, as `replicate`
+        tells the followers.
         """
         durable = min(self.commit_index(), self.journal.durable_index)
         commit = self._SyncObj__raftCommitIndex = max(self._commit_floor, durable)
@@ -380,7 +447,7 @@ class RaftCore(Peers):
             command, _, term = self.journal.entry(index)
             self._apply(index, term, command)
             self._SyncObj__raftLastApplied = index
-        return commit > self._commit_floor
+        return False
 
     # Conversion between PySyncObj's dictionaries and our messages.
 

@@ -10,6 +10,9 @@ from typing import Any
 from minik8s.kit.time.timer import Timer
 
 _SHORTEST_WAIT_S = 0.001  # the shortest time to wait for a deadline
+# Timers count whole milliseconds, and one that fires before its deadline costs a second wake-up. So long waits, such as
+# that for a heartbeat, are a millisecond longer.
+_LONG_WAIT_S = 0.02
 
 
 class EventLoopDriver:
@@ -18,12 +21,15 @@ class EventLoopDriver:
     def __init__(self, take: Callable[[], None]) -> None:
         self._take = take
         self._fault: asyncio.Future[None] | None = None
+        self._loop: asyncio.AbstractEventLoop
+        """Is stored by `begin`, as `get_running_loop` makes a system call."""
         self._is_due = False
         self._timer: Timer | None = None
 
     def begin(self) -> asyncio.Future[None]:
         """Start to schedule work. The returned future raises the first error."""
-        self._fault = asyncio.get_running_loop().create_future()
+        self._loop = asyncio.get_running_loop()
+        self._fault = self._loop.create_future()
         return self._fault
 
     @property
@@ -35,7 +41,7 @@ class EventLoopDriver:
         """Schedule work for the next pass of the event loop."""
         if not self._is_due and self.are_taken:
             self._is_due = True
-            asyncio.get_running_loop().call_soon(self._run)
+            self._loop.call_soon(self._run)
 
     def after(self, work: Callable[..., None], *args: Any) -> None:
         """Call `work`, and then schedule the member's work."""
@@ -43,13 +49,18 @@ class EventLoopDriver:
             self._guarded(work, *args)
             self.soon()
 
+    def after_if(self, work: Callable[..., bool], *args: Any) -> None:
+        """Call `work`, and then schedule the member's work if it has returned True."""
+        if self.are_taken and self._guarded(work, *args):
+            self.soon()
+
     def within(self, wait_s: float) -> None:
         """Schedule work after at most `wait_s`."""
-        loop = asyncio.get_running_loop()
-        at_s = loop.time() + max(_SHORTEST_WAIT_S, wait_s)
+        loop = self._loop
+        at_s = loop.time() + (wait_s + _SHORTEST_WAIT_S if wait_s > _LONG_WAIT_S else max(_SHORTEST_WAIT_S, wait_s))
         if self._timer:
             # A follower's deadline moves with every heartbeat. The old timer fires earlier, and then sets a new one.
-            if self._timer.at_s <= at_s:
+            if self._timer.at_s <= at_s + _SHORTEST_WAIT_S / 2:
                 return
             self._timer.cancel()
         self._timer = Timer(loop, at_s, self._on_timer)
@@ -75,8 +86,9 @@ class EventLoopDriver:
         if self.are_taken:
             self._guarded(self._take)
 
-    def _guarded(self, work: Callable[..., None], *args: Any) -> None:
+    def _guarded(self, work: Callable[..., bool | None], *args: Any) -> bool | None:
         try:
-            work(*args)
+            return work(*args)
         except Exception as error:  # A bug must stop the whole member, not only a callback.
             self.fail(error)
+            return None

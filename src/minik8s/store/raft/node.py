@@ -1,6 +1,6 @@
 """A Raft member of the store: recovers its log, takes part in elections, replicates and applies commands.
 
-    propose ─▶ Proposer ─▶ Core (PySyncObj) ─▶ Journal ─▶ Writer ─▶ Disk (fdatasync in a thread)
+    propose ─▶ Proposer ─▶ Core (PySyncObj) ─▶ Journal ─▶ Writer ─▶ Disk (syncs in a thread)
                   ▲            │    ▲ └──▶ Gate ─▶ Network ─▶ peers
     result ◀──────┴── apply ◀──┘    └───────────── Network ◀─ peers
 
@@ -30,6 +30,8 @@ from minik8s.store.raft.journal import Journal, State
 from minik8s.store.raft.leadership import Leadership
 from minik8s.store.raft.membership import RaftMembership
 from minik8s.store.raft.messages import (
+    Ack,
+    Append,
     Change,
     Changed,
     Chunk,
@@ -87,7 +89,9 @@ class RaftNode:
         self._proposer = Proposer(
             config, clock, incarnation=rng.getrandbits(63), append=self._append, send=self._network.send
         )
-        self._reads = ReadIndex(config, clock, send=self._network.send, view=lambda: view_of(self._core))
+        self._reads = ReadIndex(
+            config, clock, send=self._network.send, view=lambda: view_of(self._core), hurry=self._hurry
+        )
         self._leadership = Leadership(self.name)
         self._restored_callbacks: list[Callable[[], None]] = []
         self._connections: dict[str, int] = {}
@@ -275,7 +279,12 @@ class RaftNode:
         self._turns.after(self._core.on_disconnected, peer)
 
     def on_message(self, peer: str, message: Message) -> None:
-        self._turns.after(self._dispatch, peer, message)
+        if isinstance(message, Append):
+            self._turns.after_if(self._core.on_append, peer, message)
+        elif isinstance(message, Ack):
+            self._turns.after_if(self._core.on_ack, peer, message)
+        else:
+            self._turns.after(self._dispatch, peer, message)
 
     def is_blank(self) -> bool:
         return self.term == 0 and self.last_index <= 1  # PySyncObj begins every log with an entry of its own
@@ -299,7 +308,7 @@ class RaftNode:
             case Propose() if self._membership.is_handing_over:
                 self._held.append((peer, message))
             case Propose():
-                self._proposer.on_propose(peer, message, term=self.term, is_leader=self.is_leader)
+                self._on_propose(peer, message)
             case Refused():
                 self._proposer.on_refused(message)
             case Confirm() | Confirmed() | ReadRequest() | ReadReply():
@@ -313,9 +322,16 @@ class RaftNode:
             case _:
                 self._core.step(peer, message)
 
+    def _on_propose(self, peer: str, message: Propose) -> None:
+        self._proposer.on_propose(peer, message, term=self.term, is_leader=self.is_leader)
+        self._hurry(peer, self.last_index)
+
+    def _hurry(self, peer: str, index: int) -> None:
+        self._core.hurry(peer, index)
+
     def _turn(self) -> None:
         core = self._core
-        core.tick()
+        core.advance()
         self._leadership.tell(core)
         self._link()
         leader = core.leader()
@@ -325,18 +341,20 @@ class RaftNode:
         elif self._held:
             held, self._held = self._held, []
             for peer, message in held:
-                self._proposer.on_propose(peer, message, term=core.term(), is_leader=core.is_leader())
+                self._on_propose(peer, message)
         linger_until_s = self._proposer.pump(term=core.term(), leader=leader, connection=connection)
-        core.replicate()
         gather_until_s = self._reads.pump()
+        core.replicate()
         self._writer.wake()
         if core.applied_index() < core.commit_index():
             self._turns.soon()
-        self._set_timer(linger_until_s, gather_until_s)
+        self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s)
 
-    def _set_timer(self, *until_s: float | None) -> None:
+    def _set_timer(self, due_s: float, *others_s: float | None) -> None:
         now_s = self._clock.monotonic_s()
-        due_s = min(self._core.next_wake_s(), *(due_s for due_s in until_s if due_s is not None), float("inf"))
+        for other_s in others_s:
+            if other_s is not None and other_s < due_s:
+                due_s = other_s
         if self._proposer.has_work or self._reads.has_work:
             if now_s - self._expired_s >= _EXPIRY_S:
                 self._expired_s = now_s
@@ -348,7 +366,8 @@ class RaftNode:
     def _written(self) -> None:
         if self._removal and not self._journal.is_dirty:
             self._turns.fail(self._removal)
-        self._turns.soon()
+        if self._core.is_leader():  # Only a leader's commit index depends on its own disk.
+            self._turns.soon()
 
     def _append(self, entry: bytes) -> None:
         self._core.append(entry)

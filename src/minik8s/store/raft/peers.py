@@ -31,6 +31,10 @@ class FollowerProgress:
     """Whether the last matching entry of the follower is unknown. Then one message is sent at a time, until one
     succeeds."""
     has_asked: bool = False
+    sent_commit_index: int = 0
+    """The highest commit index that the follower can have taken from the messages to it."""
+    awaited_index: int = 0
+    """A client of the follower waits until it has applied this entry."""
 
 
 @dataclass(slots=True)
@@ -52,6 +56,8 @@ class Peers(_SyncObj):
         self._clock = clock
         self._nodes: dict[str, Member] = {}
         self._progress: dict[str, FollowerProgress] = {}
+        self._followers: list[tuple[str, Member]] = []
+        """The connected members to which this one replicates its log if it leads."""
         self._leaving: dict[str, RemovedPeer] = {}
         self._configuration = ClusterConfiguration({})
         self._linked: dict[str, tuple[str, int]] = {}
@@ -177,6 +183,7 @@ class Peers(_SyncObj):
                 self._SyncObj__lastResponseTime,
             ):
                 facts.pop(node, None)
+        self._find_followers()
 
     def _say_goodbye(self) -> None:
         """At each heartbeat: forget removed members that know of their removal, or do not respond."""
@@ -187,6 +194,11 @@ class Peers(_SyncObj):
                 del self._leaving[name]
                 self._SyncObj__readonlyNodes.discard(self._node(name))
                 self._linked = self._find_linked()
+                self._find_followers()
+
+    def _find_followers(self) -> None:
+        targets = self._targets()
+        self._followers = [(name, self._nodes[name]) for name in self.connected() if self._nodes[name] in targets]
 
     def _node(self, name: str) -> Member:
         if name not in self._nodes:

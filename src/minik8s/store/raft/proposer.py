@@ -68,6 +68,7 @@ class Proposer:
     _queue: deque[Proposal] = field(default_factory=deque)
     _in_flight: dict[int, SentBatch] = field(default_factory=dict)
     _sequence: int = 0
+    _passed_term: int = 0
     _pending_count: int = 0
     _pending_bytes: int = 0
     _linger_until_s: float | None = None
@@ -110,7 +111,7 @@ class Proposer:
 
         `connection` is the number of the connection to that leader, over which it announced `term`.
         """
-        if leader is None:
+        if leader is None or not (self._queue or self._in_flight):
             return None
         self._send_again(term, leader, connection)
         while self._queue and len(self._in_flight) < self.config.batches_in_flight:
@@ -146,6 +147,9 @@ class Proposer:
     def passed_term(self, term: int) -> None:
         """Queue batches of terms before `term` again: an entry of `term` was applied, so they cannot be committed any
         more."""
+        if term == self._passed_term:
+            return
+        self._passed_term = term
         for sequence in [sequence for sequence, sent in self._in_flight.items() if sent.term < term]:
             self._take_back(sequence)
 

@@ -97,6 +97,8 @@ class ReadIndex:
     send: Callable[[str, Message], None]
     view: Callable[[], CoreState]
     is_open: bool = False
+    hurry: Callable[[str, int], None] = lambda peer, index: None
+    """Is called with a follower and the read index that it was sent, which it must apply soon."""
     _waiting: list[Read] = field(default_factory=list)
     _question: ReadIndexRequest | None = None
     _askers: PendingReads = field(default_factory=PendingReads)
@@ -134,6 +136,8 @@ class ReadIndex:
 
     def pump(self) -> float | None:
         """Process everything that can proceed. Returns when to call again, if a round waits for more reads."""
+        if not self.has_work and not self._askers.questions:
+            return None
         view = self.view()
         while self._until_applied and self._until_applied[0][0] <= view.applied_index:
             _resolve(heapq.heappop(self._until_applied)[2])
@@ -210,6 +214,7 @@ class ReadIndex:
             self._wait_until_applied(finished.askers.reads, finished.index)
             for peer, number in finished.askers.questions:
                 self.send(peer, ReadReply(number, finished.index))
+                self.hurry(peer, finished.index)
         count = len(self._askers.reads) + len(self._askers.questions)
         if not count or not view.is_leader or self._round or view.commit_index < view.own_term_index:
             return None
