@@ -179,3 +179,65 @@ def test_random_histories_read_as_a_list_of_dicts(seed):
     for revision in range(max(compacted, 1), len(model)):
         assert values(mvcc, revision) == model[revision]
     assert mvcc.key_count == len(model[-1])
+
+
+def churned(rng: random.Random, revisions: int, keys: int, changes: int) -> Mvcc:
+    mvcc = Mvcc()
+    for _ in range(revisions):
+        for number in rng.sample(range(keys), changes):
+            key = b"%04d" % number
+            if mvcc.get(key) and rng.random() < 0.4:
+                mvcc.delete(key)
+            else:
+                mvcc.put(key, b"v", 0)
+        mvcc.commit()
+    return mvcc
+
+
+@pytest.mark.parametrize("end", [FROM_KEY, b"0040"])
+def test_pages_at_a_past_revision_count_the_keys_that_follow(end):
+    rng = random.Random(1)
+    mvcc = churned(rng, 150, 60, 2)
+    mvcc.put(b"0030 is not committed", b"v", 0)
+    for revision in range(1, mvcc.revision + 1):
+        rest, _ = mvcc.range(b"0005", end, revision=revision)
+        key = b"0005"
+        while rest:
+            assert mvcc.range(key, end, revision=revision, limit=4) == (rest[:4], len(rest))
+            assert mvcc.count(key, end, revision=revision) == len(rest)
+            key, rest = rest[:3][-1].key + b"\0", rest[3:]
+        assert mvcc.count(b"0005", end, revision=revision) == len(mvcc.range(b"0005", end, revision=revision)[0])
+
+
+@pytest.mark.parametrize("later_writes", [1, 2000])
+def test_a_list_in_pages_looks_at_each_key_only_a_few_times(later_writes):
+    class Counting(Mvcc):
+        looks = 0
+
+        def get(self, key, revision=0):
+            self.looks += 1
+            return super().get(key, revision)
+
+    mvcc = Counting()
+    for number in [*range(1000), *[0] * later_writes]:
+        mvcc.put(b"%04d" % number, b"v", 0)
+        mvcc.commit()
+    mvcc.looks = 0
+    for first in range(0, 1000, 10):
+        assert mvcc.range(b"%04d" % first, FROM_KEY, revision=1001, limit=11)[1] == 1000 - first
+    assert mvcc.looks < 4000
+
+
+@pytest.mark.parametrize(("revisions", "changes"), [(1500, 4), (3, 2500)])
+def test_a_large_compaction_goes_in_steps_that_neither_reads_nor_snapshots_nor_hashes_show(revisions, changes):
+    swept, unswept = (churned(random.Random(2), revisions, 3000, changes) for _ in range(2))
+    for mvcc in (swept, unswept):
+        mvcc.compact(revisions)
+    while swept.sweep():
+        pass
+    assert unswept.size_bytes > swept.size_bytes
+    assert values(unswept, revisions) == values(swept, revisions)
+    pin = unswept.pin()
+    restored = Mvcc.restored(pin, pin.old())
+    assert restored.hash_kv() == unswept.hash_kv() == swept.hash_kv()
+    assert restored.size_bytes == unswept.size_bytes == swept.size_bytes

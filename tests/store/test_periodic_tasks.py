@@ -3,6 +3,7 @@
 import asyncio
 
 from tests.store.leases import World
+from tests.waiting import until
 
 
 def test_a_lease_ends_after_its_time_with_its_keys_in_one_revision():
@@ -62,5 +63,18 @@ def test_a_follower_ends_no_lease():
             await world.pass_s(60)
             assert world.service.machine.space.leases.find(7)
             assert await world.remaining_s(7) == -1, "but it does not promise what it cannot know"
+
+    asyncio.run(main())
+
+
+def test_a_member_finishes_a_large_compaction_that_another_one_has_proposed():
+    async def main() -> None:
+        async with World() as world:
+            mvcc = world.service.mvcc
+            for _ in range(5000):
+                mvcc.put(b"key", b"value", 0)
+                mvcc.commit()
+            mvcc.compact(mvcc.revision)
+            await until(lambda: mvcc.size_bytes == len(mvcc.get(b"key").framed))
 
     asyncio.run(main())

@@ -6,11 +6,16 @@ fields of a DELETE event: key and mod_revision.
 
 Revisions have no gaps. Revision 1 is the empty store, and each later one is one batch of changes, in their order. So
 `batch(r)` finds the changes of a revision by index.
+
+A compaction takes effect for readers at once. Deleting the versions of many revisions would block the event loop, so
+`sweep` does that in steps. Until then, only `size_bytes` shows them.
 """
 
 import zlib
 from bisect import bisect_right
+from collections import deque
 from collections.abc import Iterable, Iterator
+from itertools import chain, islice
 from typing import NamedTuple
 
 from sortedcontainers import SortedList
@@ -21,6 +26,8 @@ from minik8s.wire.etcd import kv_pb2
 
 FROM_KEY = b"\0"
 """As a range_end: all keys from `key` on."""
+_SWEPT_AT_ONCE = 2000  # versions; a few milliseconds
+_COUNTS_MAX = 64
 
 
 class Record(NamedTuple):
@@ -47,6 +54,15 @@ def _mod_revision(record: Record) -> int:
     return record.mod_revision
 
 
+def _compacted_count(versions: list[Record], revision: int) -> int:
+    """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
+    newest = bisect_right(versions, revision, key=_mod_revision) - 1
+    if newest < 0:
+        return 0
+    record = versions[newest]
+    return newest if record.version or record.mod_revision == revision else newest + 1
+
+
 class MvccSnapshot(NamedTuple):
     """The keys and their history at one moment. References only: what they refer to never changes."""
 
@@ -57,8 +73,15 @@ class MvccSnapshot(NamedTuple):
     batches: list[tuple[Record, ...]]
 
     def old(self) -> Iterator[Record]:
-        """Yield the versions older than the first batch. Only the oldest version of a key can be one."""
-        return (versions[0] for versions in self.versions if versions[0].mod_revision < self.first_batch)
+        """Yield the versions older than the first batch. Only the oldest version of a key that is not compacted can be
+        one."""
+        for versions in self.versions:
+            if versions[0].mod_revision >= self.first_batch:
+                continue
+            is_plain = len(versions) == 1 and versions[0].version
+            oldest = 0 if is_plain else _compacted_count(versions, self.compact_revision)
+            if oldest < len(versions) and versions[oldest].mod_revision < self.first_batch:
+                yield versions[oldest]
 
 
 class Mvcc:
@@ -74,6 +97,9 @@ class Mvcc:
         self._batches: list[tuple[Record, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[Record] = []
+        self._unswept: deque[tuple[Record, ...]] = deque()  # compacted batches whose keys may have versions to delete
+        # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
+        self._counts: dict[tuple[bytes, int], tuple[bytes, int]] = {}
 
     @property
     def read_revision(self) -> int:
@@ -88,6 +114,7 @@ class Mvcc:
     @property
     def version_count(self) -> int:
         """The number of versions, including deletions."""
+        self._sweep_all()
         return sum(map(len, self._versions.values()))
 
     def get(self, key: bytes, revision: int = 0) -> Record | None:
@@ -118,16 +145,12 @@ class Mvcc:
             first, last = self._bounds(self._live, key, end)
             stop = min(last, first + limit) if limit else last
             return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
-        first, last = self._bounds(self._keys, key, end)
-        records = [record for k in self._keys[first:last] if (record := self.get(k, at))]
-        return records[:limit] if limit else records, len(records)
+        records = list(islice(self._records_at(key, end, at), limit or None))
+        return records, self._count_at(key, end, at) if limit and len(records) == limit else len(records)
 
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
-        if end and self.held_revision(revision) == self.read_revision:
-            first, last = self._bounds(self._live, key, end)
-            return max(last - first, 0)
-        return self.range(key, end, revision=revision)[1]
+        return self.range(key, end, revision=revision, limit=1)[1]
 
     def held_revision(self, revision: int) -> int:
         """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
@@ -176,20 +199,32 @@ class Mvcc:
 
         Of each key, the newest version at or below `revision` is kept. A tombstone is kept only if it is exactly at
         that revision: a watch may start there and must see it (etcd's issues 18089, 19179). The next compaction deletes
-        it. Only keys that changed since the last compaction are checked.
+        it. Only keys that changed since the last compaction are checked. If they are many, `sweep` must follow.
         """
         assert not self._pending
         if revision <= self.compact_revision:
             raise EtcdError(COMPACTED)
         if revision > self.revision:
             raise EtcdError(FUTURE_REVISION)
-        changed = self._batches[: max(revision - self._first_batch + 1, 0)]
-        for key in {record.key for batch in changed for record in batch}:
-            self._forget(key, revision)
+        self._unswept.extend(self._batches[: max(revision - self._first_batch + 1, 0)])
         self.compact_revision = revision
         forgotten = max(revision - self._first_batch, 0)
         del self._batches[:forgotten]
         self._first_batch += forgotten
+        self.sweep()
+
+    def sweep(self) -> bool:
+        """Delete some of the versions that are compacted. Returns whether more are left."""
+        room = _SWEPT_AT_ONCE
+        while self._unswept and room:
+            batch = self._unswept.popleft()
+            if len(batch) > room:
+                self._unswept.appendleft(batch[room:])
+                batch = batch[:room]
+            room -= len(batch)
+            for record in batch:
+                self._forget(record.key, self.compact_revision)
+        return bool(self._unswept)
 
     def skip_revisions(self, revisions: int) -> None:
         """Increase the revision as if there had been more changes, all compacted. Clients with an earlier revision must
@@ -197,6 +232,7 @@ class Mvcc:
         assert not self._pending
         if self.revision > self.compact_revision:
             self.compact(self.revision)
+        self._sweep_all()
         before = self.batch(self.revision)
         self.revision += revisions
         self.compact_revision, self._batches, self._first_batch = self.revision, [], self.revision + 1
@@ -210,6 +246,7 @@ class Mvcc:
         Hashes are comparable only at equal compact revisions. Raises the same errors as `range`.
         """
         at = self.held_revision(revision)
+        self._sweep_all()
         crc = 0
         for key in self._keys:
             for record in self._versions[key]:
@@ -261,6 +298,36 @@ class Mvcc:
         """Yield the newest version of every key that exists now, without order."""
         return (versions[-1] for versions in self._versions.values() if versions[-1].version)
 
+    def _records_at(self, key: bytes, end: bytes, revision: int) -> Iterator[Record]:
+        keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
+        return (record for candidate in keys if (record := self.get(candidate, revision)))
+
+    def _count_at(self, key: bytes, end: bytes, revision: int) -> int:
+        """Count the keys of a range at a past revision, in the cheapest of three ways: from the count for an earlier
+        page, from today's count and the changes since, or key by key."""
+        first, last = self._bounds(self._keys, key, end)
+        changes = self.read_revision - revision
+        earlier_key, count = self._counts.pop((end, revision), (key, None))
+        passed = first - self._keys.bisect_left(earlier_key)
+        if count is not None and earlier_key <= key and passed <= min(changes, last - first):
+            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if passed else 0
+        elif changes < last - first:
+            later = chain(*self._batches[max(revision + 1 - self._first_batch, 0) :], self._pending)
+            # Version 1 creates a key, and version 0 deletes it.
+            count = self.count(key, end) + sum(
+                -1 if record.version else 1 for record in later if record.version < 2 and in_range(record.key, key, end)
+            )
+        else:
+            count = sum(1 for _ in self._records_at(key, end, revision))
+        if len(self._counts) >= _COUNTS_MAX:
+            del self._counts[next(iter(self._counts))]
+        self._counts[end, revision] = (key, count)
+        return count
+
+    def _sweep_all(self) -> None:
+        while self.sweep():
+            pass
+
     def _append(self, record: Record) -> None:
         versions = self._versions.get(record.key)
         if versions is None:
@@ -275,17 +342,14 @@ class Mvcc:
         versions = self._versions.get(key)
         if versions is None:
             return
-        keep = bisect_right(versions, revision, key=_mod_revision) - 1
-        if keep < 0:
+        keep = _compacted_count(versions, revision)
+        if not keep:
             return
-        newest = versions[keep]
-        if not newest.version and newest.mod_revision < revision:
-            keep += 1
         self.size_bytes -= sum(len(record.framed) for record in versions[:keep])
         if keep == len(versions):
             del self._versions[key]
             self._keys.remove(key)
-        elif keep:
+        else:
             # Create a new list, as a pin may refer to the old one.
             self._versions[key] = versions[keep:]
 

@@ -62,6 +62,7 @@ class PeriodicTasks:
             await self._publish()
             await self._compact()
             await self._keep_leases()
+        await self._service.sweep()  # after a compaction that another member has proposed
 
     def _notify_progress(self) -> None:
         now_s = self._clock.monotonic_s()
@@ -107,6 +108,8 @@ class PeriodicTasks:
         if leases.term < term:
             await self._service.propose(commands.take_over(term))
         run_out = self._service.expiry.run_out(self._config.revocations_per_beat)
+        if not run_out:
+            return
         ends = iter([commands.LeaseExpiration(term, lease_id, leases.get(lease_id).renewals) for lease_id in run_out])
 
         async def revoke() -> None:

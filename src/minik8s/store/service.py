@@ -6,6 +6,7 @@ are proposed to consensus, and the response contains the result of the state mac
 """
 
 import random
+from asyncio import sleep
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
@@ -49,6 +50,7 @@ VERSION = "3.6.4"
 """The etcd release whose API this store supports. API servers read it to find out what the store can do."""
 
 _LEASE_TTL_MAX_S = 9_000_000_000
+_SWEEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
 _FAULTS: dict[type[raft.RaftError], EtcdFault] = {
     raft.NoLeader: NO_LEADER,
     raft.NotStarted: STOPPED,
@@ -103,8 +105,10 @@ class Service:
         self.pending = 0
         self.failed = 0  # proposals that failed, as far as is known
         self._rng = rng
-        self._cluster_id = 0
-        self._identity = b""
+        # The last header and its encoded parts, with the cluster id, term and revision that they contain.
+        self._identity: tuple[int, int] | None = None
+        self._header_revision: int | None = None
+        self._ids = self._term = self._last_header = b""
         machine.observers += [self.hub, self.expiry]
 
     # KV
@@ -137,7 +141,13 @@ class Service:
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         applied = await self.propose(commands.COMPACT + request.SerializeToString())
+        await self.sweep()
         return rpc_pb2.CompactionResponse(header=self.header(applied.revision))
+
+    async def sweep(self) -> None:
+        """Delete the versions that are compacted, in steps between which requests are served."""
+        while self.mvcc.sweep():  # noqa: ASYNC110  It works, and waits for nothing.
+            await sleep(_SWEEP_PAUSE_S)
 
     # Watch
 
@@ -224,8 +234,10 @@ class Service:
 
     async def read_index(self) -> None:
         """Wait until this member has applied all earlier writes. Raises EtcdError."""
-        with consensus_errors():
+        try:
             await self.consensus.read_index()
+        except raft.RaftError as error:
+            raise _etcd_error(error) from error
 
     async def propose(self, command: bytes) -> Applied:
         """Apply `command` on every member. Raises EtcdError, from the state machine or from consensus."""
@@ -237,11 +249,10 @@ class Service:
             await self._check_space(command)
         self.pending += 1
         try:
-            with consensus_errors():
-                result: Any = await self.consensus.propose(command)
-        except EtcdError:
+            result: Any = await self.consensus.propose(command)
+        except raft.RaftError as error:
             self.failed += 1
-            raise
+            raise _etcd_error(error) from error
         finally:
             self.pending -= 1
         if isinstance(result, EtcdError):
@@ -287,11 +298,15 @@ class Service:
 
     def _header(self, revision: int) -> bytes:
         """Encode the header as the first field of a response."""
-        if self._cluster_id != self.cluster_id:
-            self._cluster_id = self.cluster_id
-            self._identity = encoding.integer(1, self._cluster_id) + encoding.integer(2, self.config.member_id)
-        variable = encoding.integer(3, revision) + encoding.integer(4, self.consensus.term)
-        return encoding.message(1, self._identity + variable)
+        identity = (self.cluster_id, self.consensus.term)
+        if identity != self._identity:
+            self._identity, self._header_revision = identity, None
+            self._ids = encoding.integer(1, identity[0]) + encoding.integer(2, self.config.member_id)
+            self._term = encoding.integer(4, identity[1])
+        if revision != self._header_revision:  # The response to a write and its events have the same header.
+            self._header_revision = revision
+            self._last_header = encoding.message(1, self._ids + encoding.integer(3, revision) + self._term)
+        return self._last_header
 
     def _answer(self, applied: Applied) -> bytes:
         return self._header(applied.revision) + applied.body
@@ -306,4 +321,8 @@ def consensus_errors() -> Iterator[None]:
     try:
         yield
     except raft.RaftError as error:
-        raise EtcdError(next(fault for kind, fault in _FAULTS.items() if isinstance(error, kind))) from error
+        raise _etcd_error(error) from error
+
+
+def _etcd_error(error: raft.RaftError) -> EtcdError:
+    return EtcdError(next(fault for kind, fault in _FAULTS.items() if isinstance(error, kind)))
