@@ -1,6 +1,7 @@
 """Encodes the parts of protobuf messages that the store needs often, without creating message objects.
 
 KeyValues are stored encoded. A response with 500 keys takes 8 µs when their bytes are joined, and 480 µs with messages.
+Field numbers must be below 16, so that their tags have one byte.
 """
 
 from typing import TypeVar
@@ -11,6 +12,7 @@ from minik8s.store.errors import MALFORMED, EtcdError
 
 _M = TypeVar("_M", bound=Message)
 _SMALL = tuple(bytes((number,)) for number in range(128))
+_SMALL_CONTINUED = tuple(bytes((number | 128,)) for number in range(128))
 
 
 def varint(number: int) -> bytes:
@@ -19,6 +21,8 @@ def varint(number: int) -> bytes:
         return _SMALL[number]
     if number < 0:
         number += 1 << 64
+    elif number < 1 << 14:
+        return _SMALL_CONTINUED[number & 127] + _SMALL[number >> 7]
     out = bytearray()
     while number > 127:
         out.append(number & 127 | 128)
@@ -29,12 +33,13 @@ def varint(number: int) -> bytes:
 
 def integer(field: int, number: int) -> bytes:
     """Encode an integer, bool or enum field. Zero is omitted, as in proto3."""
-    return varint(field << 3) + varint(number) if number else b""
+    return _SMALL[field << 3] + varint(number) if number else b""
 
 
 def message(field: int, data: bytes) -> bytes:
     """Encode a bytes, string or message field. An empty one is included, which is significant for messages."""
-    return varint(field << 3 | 2) + varint(len(data)) + data
+    size = len(data)
+    return _SMALL[field << 3 | 2] + (_SMALL[size] if size < 128 else varint(size)) + data
 
 
 def messages(field: int, items: list[bytes]) -> bytes:
@@ -43,7 +48,7 @@ def messages(field: int, items: list[bytes]) -> bytes:
 
 
 def reframe(field: int, framed: bytes) -> bytes:
-    """Change the field number of a field that `message` has encoded. Both numbers must be below 16 (one byte)."""
+    """Change the field number of a field that `message` has encoded."""
     return _SMALL[field << 3 | 2] + framed[1:]
 
 

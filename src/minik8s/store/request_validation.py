@@ -43,34 +43,40 @@ def check_delete_range(request: rpc_pb2.DeleteRangeRequest) -> None:
 def check_txn(request: rpc_pb2.TxnRequest, operations_max: int) -> None:
     """Validate a transaction. All nested transactions together may have `operations_max` operations in their longest
     lists."""
-    _check_txn_parts(request, operations_max)
-    for branch in (request.success, request.failure):
-        changes = [operation for operation in branch if not operation.HasField("request_range")]
-        if len(changes) > 1 or (changes and changes[0].HasField("request_txn")):  # A single change repeats no key.
-            _claims(changes)
+    if _check_txn_parts(request, operations_max) > 1:  # A single change repeats no key.
+        _claims(request.success)
+        _claims(request.failure)
 
 
-def _check_txn_parts(request: rpc_pb2.TxnRequest, operations_max: int) -> None:
-    longest = max(len(request.compare), len(request.success), len(request.failure))
+def _check_txn_parts(request: rpc_pb2.TxnRequest, operations_max: int) -> int:
+    """Returns the number of puts and deletions in all branches."""
+    compares, success, failure = request.compare, request.success, request.failure
+    longest = max(len(compares), len(success), len(failure))
     if longest > operations_max:
         raise EtcdError(TOO_MANY_OPERATIONS)
-    if any(not compare.key for compare in request.compare):
-        raise EtcdError(EMPTY_KEY)
-    for operations in (request.success, request.failure):
+    for compare in compares:
+        if not compare.key:
+            raise EtcdError(EMPTY_KEY)
+    changes = 0
+    for operations in (success, failure):
         for operation in operations:
-            _check_operation(operation, operations_max - longest)
+            changes += _check_operation(operation, operations_max - longest)
+    return changes
 
 
-def _check_operation(operation: rpc_pb2.RequestOp, operations_max: int) -> None:
+def _check_operation(operation: rpc_pb2.RequestOp, operations_max: int) -> int:
     match operation.WhichOneof("request"):
         case "request_range":
             check_range(operation.request_range)
+            return 0
         case "request_put":
             check_put(operation.request_put)
+            return 1
         case "request_delete_range":
             check_delete_range(operation.request_delete_range)
+            return 1
         case "request_txn":
-            _check_txn_parts(operation.request_txn, operations_max)
+            return _check_txn_parts(operation.request_txn, operations_max)
         case _:
             raise EtcdError(KEY_NOT_FOUND)
 

@@ -15,6 +15,8 @@ from minik8s.store.lease import LeaseTable
 from minik8s.store.mvcc import Mvcc, Record
 from minik8s.wire.etcd import rpc_pb2
 
+_Request = rpc_pb2.RangeRequest | rpc_pb2.PutRequest | rpc_pb2.DeleteRangeRequest
+
 
 @dataclass(slots=True)
 class Keyspace:
@@ -26,11 +28,10 @@ class Keyspace:
 
 @dataclass(slots=True)
 class _ChosenBranch:
-    """A transaction with its chosen branch, and the nested transactions of that branch, in order."""
+    """A transaction with the operations of its chosen branch: requests, and the branches of nested transactions."""
 
     succeeded: bool
-    operations: list[rpc_pb2.RequestOp]
-    nested: list["_ChosenBranch"]
+    operations: list["_Request | _ChosenBranch"]
 
 
 def put(space: Keyspace, request: rpc_pb2.PutRequest) -> bytes:
@@ -56,14 +57,14 @@ def delete_range(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> bytes:
 
 def txn(space: Keyspace, request: rpc_pb2.TxnRequest) -> bytes:
     """Execute a transaction. Raises EtcdError before any write."""
-    path = _decide(space.mvcc, request)
-    selected = list(_flatten(path))
+    selected: list[_Request] = []
+    path = _decide(space.mvcc, request, selected)
     for operation in selected:
-        if operation.HasField("request_put"):
-            _check_put(space, operation.request_put)
+        if isinstance(operation, rpc_pb2.PutRequest):
+            _check_put(space, operation)
     for operation in selected:
-        if operation.HasField("request_range"):
-            space.mvcc.held_revision(operation.request_range.revision)
+        if isinstance(operation, rpc_pb2.RangeRequest):
+            space.mvcc.held_revision(operation.revision)
     return _run(space, path)
 
 
@@ -77,6 +78,8 @@ def revoke(space: Keyspace, lease_id: int) -> None:
 
 def is_read_only(request: rpc_pb2.TxnRequest) -> bool:
     """Whether no branch writes. Such a transaction is not logged."""
+    if request.success and request.success[0].HasField("request_put"):
+        return False  # The most common case.
     return all(operation.HasField("request_range") for operation in _operations(request))
 
 
@@ -95,40 +98,39 @@ def _operations(request: rpc_pb2.TxnRequest) -> Iterator[rpc_pb2.RequestOp]:
                 yield operation
 
 
-def _decide(mvcc: Mvcc, request: rpc_pb2.TxnRequest) -> _ChosenBranch:
-    succeeded = all(_holds(mvcc, compare) for compare in request.compare)
-    operations = list(request.success if succeeded else request.failure)
-    nested = [_decide(mvcc, operation.request_txn) for operation in operations if operation.HasField("request_txn")]
-    return _ChosenBranch(succeeded, operations, nested)
-
-
-def _flatten(path: _ChosenBranch) -> Iterator[rpc_pb2.RequestOp]:
-    nested = iter(path.nested)
-    for operation in path.operations:
-        if operation.HasField("request_txn"):
-            yield from _flatten(next(nested))
+def _decide(mvcc: Mvcc, request: rpc_pb2.TxnRequest, selected: list[_Request]) -> _ChosenBranch:
+    """Choose the branches of a transaction and its nested ones. Adds their requests to `selected`, in order."""
+    path = _ChosenBranch(True, [])
+    for compare in request.compare:
+        if not _holds(mvcc, compare):
+            path.succeeded = False
+            break
+    for operation in request.success if path.succeeded else request.failure:
+        chosen = getattr(operation, operation.WhichOneof("request") or "request_txn")
+        if isinstance(chosen, rpc_pb2.TxnRequest):
+            path.operations.append(_decide(mvcc, chosen, selected))
         else:
-            yield operation
+            path.operations.append(chosen)
+            selected.append(chosen)
+    return path
 
 
 def _run(space: Keyspace, path: _ChosenBranch) -> bytes:
-    nested = iter(path.nested)
-    answers = []
+    answers = [encoding.integer(2, path.succeeded)]
     for operation in path.operations:
-        kind = operation.WhichOneof("request")
-        if kind == "request_range":
-            field, body = 1, ranges.answer(space.mvcc, operation.request_range)
-        elif kind == "request_put":
-            field, body = 2, _put(space, operation.request_put)
-        elif kind == "request_delete_range":
-            field, body = 3, delete_range(space, operation.request_delete_range)
+        if isinstance(operation, rpc_pb2.PutRequest):
+            field, body = 2, _put(space, operation)
+        elif isinstance(operation, rpc_pb2.RangeRequest):
+            field, body = 1, ranges.answer(space.mvcc, operation)
+        elif isinstance(operation, rpc_pb2.DeleteRangeRequest):
+            field, body = 3, delete_range(space, operation)
         else:
-            field, body = 4, _run(space, next(nested))
+            field, body = 4, _run(space, operation)
         # As in etcd, headers of nested responses contain only the revision at that point; that of a transaction is
         # empty.
         header = encoding.message(1, encoding.integer(3, space.mvcc.read_revision) if field != 4 else b"")
-        answers.append(encoding.message(field, header + body))
-    return encoding.integer(2, path.succeeded) + encoding.messages(3, answers)
+        answers.append(encoding.message(3, encoding.message(field, header + body)))
+    return b"".join(answers)
 
 
 def _check_put(space: Keyspace, request: rpc_pb2.PutRequest) -> None:
@@ -147,7 +149,8 @@ def _put(space: Keyspace, request: rpc_pb2.PutRequest) -> bytes:
     if request.ignore_lease:
         lease = old_lease
     space.mvcc.put(request.key, value, lease)
-    space.leases.move(request.key, old=old_lease, new=lease)
+    if old_lease or lease:
+        space.leases.move(request.key, old=old_lease, new=lease)
     return old.framed if request.prev_kv and old else b""
 
 

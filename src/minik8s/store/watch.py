@@ -90,11 +90,13 @@ class WatchHub:
 
     def revision_committed(self, revision: int) -> None:
         for record in self.mvcc.batch(revision):
-            self._mark_wanting(self._by_key.get(record.key, {}).items(), record, revision)
+            if watchers := self._by_key.get(record.key):
+                self._mark_wanting(watchers.items(), record, revision)
             self._mark_wanting(self._by_range.items(), record, revision)
-        waiting, self._waiting = self._waiting, set()
-        for stream in waiting:
-            stream.revision_committed(revision)
+        if self._waiting:
+            waiting, self._waiting = self._waiting, set()
+            for stream in waiting:
+                stream.revision_committed(revision)
 
     def lease_renewed(self, lease: object) -> None:
         """Does nothing: watchers do not depend on leases."""

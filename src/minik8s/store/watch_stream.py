@@ -137,7 +137,8 @@ class WatchStream:
                 raise self._error
             if self._closed:
                 raise StopAsyncIteration
-            self._outgoing.extend(self.take())
+            if self._behind or self._replies or self._progress_wanted:
+                self._outgoing.extend(self.take())
             if self._outgoing:
                 break
             if self._behind:
