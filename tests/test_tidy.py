@@ -107,7 +107,7 @@ ORDER = {
         server member write_member_data read_stopped_member new_cluster_from verify
     """,
     "store/raft": """
-        errors cluster_configuration config election frames snapshots journal messages pysync peers core * node
+        errors cluster_configuration config election frames snapshots journal messages pysync peers pacing core * node
     """,
     "testing": "* cluster sweeping plugin",
     "testing/sweeping": """
