@@ -12,6 +12,10 @@ from minik8s.store.raft.messages import Append
 from minik8s.store.raft.proposer import Proposer
 from minik8s.store.raft.read_index import ReadIndex
 from tests.sim.store.story import simulate
+from tests.sim.store.world import Faults
+
+SLOW_DISKS = Faults(slow_sync=0.3, slow_sync_s=0.5, mean_between_s=0.7)
+"""Many crashes during a write, which is when it matters what is durable."""
 
 
 def promises_before_they_are_durable(patch):
@@ -71,20 +75,20 @@ def reads_without_confirming_that_it_leads(patch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("safeguard_out", "first_seed"),
+    ("safeguard_out", "first_seed", "faults"),
     [
-        (promises_before_they_are_durable, 44),
-        (counts_itself_before_its_disk_has_it, 15),
-        (truncates_what_follows_any_append, 1),
-        (commits_what_no_message_verified, 1),
-        (proposes_again_as_soon_as_a_later_term_is_seen, 1),
-        (reads_without_confirming_that_it_leads, 8),
+        (promises_before_they_are_durable, 6, SLOW_DISKS),
+        (counts_itself_before_its_disk_has_it, 8, SLOW_DISKS),
+        (truncates_what_follows_any_append, 1, None),
+        (commits_what_no_message_verified, 2, None),
+        (proposes_again_as_soon_as_a_later_term_is_seen, 1, None),
+        (reads_without_confirming_that_it_leads, 8, None),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
-def test_without_a_safeguard_a_seed_fails(safeguard_out, first_seed, monkeypatch):
+def test_without_a_safeguard_a_seed_fails(safeguard_out, first_seed, faults, monkeypatch):
     safeguard_out(monkeypatch)
     with pytest.raises(AssertionError, match="seed"):
         # Which seed shows it changes with every change of timing; the first named one did when this was written.
         for seed in range(first_seed, first_seed + 25):
-            simulate(seed)
+            simulate(seed, faults=faults)
