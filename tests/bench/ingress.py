@@ -2,7 +2,7 @@
 
 All HTTP requests go to one backend, an nginx with a constant response. All gRPC calls go to one server of grpcio.
 
-    scripts/bench ingress [--rounds 3] [--seconds 2] [--json]
+    scripts/bench ingress [--rounds 3] [--seconds 1.5] [--json]
 """
 
 import argparse
@@ -32,7 +32,7 @@ from tests.node.ingress.factories import backend, slice_document
 from tests.ports import free_port
 from tests.waiting import wait_until
 
-ROUNDS, SECONDS = 3, 2.0
+ROUNDS, SECONDS = 3, 1.5
 NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
 
 _IP = "127.79.1.1"
@@ -192,7 +192,8 @@ def _nginx(workers: str, servers: str) -> Iterator[None]:
 
 @contextmanager
 def _running(*command: str) -> Iterator[None]:
-    with subprocess.Popen(command) as process:
+    # Linux may share CPU time by sessions, and the nginx of a cluster has one of its own.
+    with subprocess.Popen(command, start_new_session=True) as process:
         try:
             yield
         finally:
