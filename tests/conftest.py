@@ -25,6 +25,8 @@ timeouts.fix_asyncio_timeout()  # as every component does
 # Many processes import the same modules: each would compile them again where an image forbids Python to keep them.
 sys.dont_write_bytecode = False
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+# Tests run kubectl thousands of times. With Go's default, it spends a fifth of its CPU time on garbage collection.
+os.environ.setdefault("GOGC", "400")
 
 _GUARD: "pytest.StashKey[subprocess.Popen[str]]" = pytest.StashKey()
 
@@ -59,6 +61,7 @@ def pytest_collection() -> Iterator[None]:
     gc.disable()
     yield
     gc.freeze()
+    gc.set_threshold(10_000, 10, 10)  # as components do
     gc.enable()
 
 

@@ -16,6 +16,7 @@ from minik8s.cluster.records.cluster import load
 from tests.waiting import wait_until
 
 CONFIGMAPS = "/api/v1/namespaces/default/configmaps"
+_WRITES_OF_A_CONNECTION = 8  # if the client keeps connections
 
 
 class Writer:
@@ -42,11 +43,13 @@ class Writer:
             self._over.set()
             thread.join()
 
-    def write(self, tell: Callable[[str], object] = lambda name: None) -> None:
+    def write(self, tell: Callable[[str], object] = lambda name: None, pause_s: float = 0) -> None:
         """Until the end; `tell` of each that was acknowledged."""
         number = 0
-        while not self._over.is_set():
+        while not self._over.wait(pause_s):
             number += 1
+            if number % _WRITES_OF_A_CONNECTION == 0:
+                self._api.close()
             name = f"written-{number}"
             try:
                 self._api.create(CONFIGMAPS, {"metadata": {"name": name}})
@@ -58,12 +61,13 @@ class Writer:
             tell(name)
 
 
-def api_of(directory: Path) -> ApiClient:
+def api_of(directory: Path, *, keep_alive: bool = False) -> ApiClient:
     """That of the cluster in a directory, for its administrator."""
     record = load(directory)
     assert record
-    return ApiClient(record.api_url, Certificates(record, directory / "pki").admin())
+    return ApiClient(record.api_url, Certificates(record, directory / "pki").admin(), keep_alive=keep_alive)
 
 
 if __name__ == "__main__":
-    Writer(api_of(Path(sys.argv[1]))).write(lambda name: print(name, flush=True))
+    # The pause is as long as a TLS handshake. One for each write would give the same rate, and take a whole core.
+    Writer(api_of(Path(sys.argv[1]), keep_alive=True)).write(lambda name: print(name, flush=True), pause_s=0.03)
