@@ -31,9 +31,12 @@ def reader(model: type[T]) -> Callable[[bytes | msgspec.Raw], T]:
     """
     if own := getattr(model, "from_json", None):
         return own
-    decode = msgspec.json.Decoder(model).decode
+    decode: Callable[[bytes | msgspec.Raw], T] | None = None
 
     def read(text: bytes | msgspec.Raw) -> T:
+        nonlocal decode
+        if decode is None:  # Examining a model takes milliseconds, and most kinds never have an object.
+            decode = msgspec.json.Decoder(model).decode
         try:
             return decode(text)
         except msgspec.ValidationError:  # Rare, so complete documents are decoded at full speed.

@@ -252,3 +252,10 @@ def test_old_versions_are_kept_for_tests_or_on_request(
 def test_components_share_connections_unless_their_authentication_was_changed(tmp_path, flag, is_shared) -> None:
     made = resolve_settings(tmp_path / "a", wanted(is_compact=True, extra_config={flag: "x"}))
     assert ("--front-proxy" in plan_of(made, tmp_path / "a")["together"]) is is_shared
+
+
+@pytest.mark.parametrize("follow_parent", [True, False])
+def test_stores_are_restarted_from_the_modules_of_their_first_start(tmp_path: Path, follow_parent: bool) -> None:
+    made = resolve_settings(tmp_path / "a", wanted())
+    plan = components.plan(made, tmp_path / "a", Certificates(made, tmp_path / "a/pki"), follow_parent=follow_parent)
+    assert {task.uses_fork_server for task in plan.tasks if command_of(task) == "store"} == {follow_parent}

@@ -61,7 +61,9 @@ def plan(
     layout = _Layout(
         ClusterOnDisk(cluster, directory, certificates), has_dns_port=has_dns_port, host_network=host_network
     )
-    tasks = configured(_in_time(layout.tasks(), cluster, directory), cluster.extra_config)
+    tasks = configured(
+        _in_time(layout.tasks(keeps_fork_server=follow_parent), cluster, directory), cluster.extra_config
+    )
     if cluster.is_compact:
         tasks = together(tasks, _SHARED, _shared_connections(cluster, certificates))
     return Plan(
@@ -115,7 +117,7 @@ class _Layout:
         self._cluster, self._directory, self._certificates = site.cluster, site.directory, site.certificates
         self._has_dns_port, self._host_network = has_dns_port, host_network
 
-    def tasks(self) -> Iterator[Task]:
+    def tasks(self, *, keeps_fork_server: bool) -> Iterator[Task]:
         cluster = self._cluster
         if cluster.is_rootless:
             yield network_components.proxy(self._site)  # `up` reaches the API through it.
@@ -124,7 +126,8 @@ class _Layout:
             yield network_components.routes(self._site)  # Some API servers are only reachable over these routes.
         if cluster.links:
             yield self._links()
-        yield from (servers.store(self._site, name) for name in cluster.store_names)
+        for name in cluster.store_names:
+            yield servers.store(self._site, name, keeps_fork_server=keeps_fork_server)
         yield from (servers.apiserver(self._site, name) for name in cluster.apiserver_names)
         if cluster.apiservers > 1 or cluster.advertise_address:
             yield servers.balancer(self._site)
@@ -232,7 +235,7 @@ class _Layout:
         }
         if self._node_lease_s != _NODE_LEASE_S:
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
-        imports = ["minik8s.node.kubelet", "minik8s.node.runtime", "minik8s.wire.cri"]
+        imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
         return task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 
     def _controllers(self, name: str) -> Task:

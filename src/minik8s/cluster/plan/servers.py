@@ -13,7 +13,7 @@ from minik8s.cluster.records.certificates import FRONT_PROXY
 _ELECTION_TIMEOUT_MS = 1000  # the default of `minik8s store`
 
 
-def store(site: ClusterOnDisk, name: str) -> Task:
+def store(site: ClusterOnDisk, name: str, *, keeps_fork_server: bool = False) -> Task:
     """Return the task of a store member."""
     identity = site.certificates.store(name)
     initial_store_members = site.cluster.initial_store_members
@@ -46,7 +46,8 @@ def store(site: ClusterOnDisk, name: str) -> Task:
         "listen-metrics-urls": f"http://127.0.0.1:{site.port(f'{name}/health')}",
     }
     member = task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
-    return msgspec.structs.replace(member, uses_fork_server=True)
+    # A restart after the fork server has ended would import the store again, perhaps from a newer version of minik8s.
+    return msgspec.structs.replace(member, uses_fork_server=keeps_fork_server)
 
 
 def _heartbeat_ms(election_timeout: str) -> int:
@@ -102,7 +103,9 @@ def apiserver(site: ClusterOnDisk, name: str) -> Task:
         flags["enable-bootstrap-token-auth"] = None
     if site.cluster.kubernetes_version:
         flags["kubernetes-version"] = site.cluster.kubernetes_version
-    server = task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=[CRYPTOGRAPHY])
+    # Otherwise CEL is imported with the first expression, when another version of minik8s may have been installed.
+    imports = ["minik8s.control.apiserver.cel", CRYPTOGRAPHY]
+    server = task(name, "apiserver", flags, stage=STAGE_APISERVER, imports=imports)
     return msgspec.structs.replace(server, uses_fork_server=True)
 
 

@@ -1,6 +1,6 @@
 """The container engines: `process`, `oci` and `fake`.
 
-Each one is a file or directory here, with an entry in ENGINES.
+Each one is a file or directory here, with an entry in ENGINES. Simulated nodes do not import the other engines.
 """
 
 from collections.abc import Callable, Mapping
@@ -8,12 +8,23 @@ from collections.abc import Callable, Mapping
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.engine import Engine, EngineOptions
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
-from minik8s.node.runtime.engines.oci.engine import OciEngine
-from minik8s.node.runtime.engines.process_or_image import process_engine
 from minik8s.node.runtime.state import State
 
+
+def _process(state: State, options: EngineOptions, clock: Clock) -> Engine:
+    from minik8s.node.runtime.engines.process_or_image import process_engine
+
+    return process_engine(state, options, clock)
+
+
+def _oci(state: State, options: EngineOptions, clock: Clock) -> Engine:
+    from minik8s.node.runtime.engines.oci.engine import OciEngine
+
+    return OciEngine(state, options, clock)
+
+
 ENGINES: Mapping[str, Callable[[State, EngineOptions, Clock], Engine]] = {
-    "process": process_engine,
-    "oci": OciEngine,
+    "process": _process,
+    "oci": _oci,
     "fake": FakeEngine,
 }
