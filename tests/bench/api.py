@@ -1,7 +1,8 @@
 """Our apiserver over our store (1 and 3 replicas) and over a real etcd: requests, latencies, CPU, memory, one machine.
 
 Each request comes over TLS with a client certificate from a bare client in a process of its own (`http1.py`). Beside
-each store's figures stand its own puts. The real kube-apiserver's figures are in docs/performance.md.
+each store's figures stand its own puts. With --reference DIR, the kube-apiserver in that folder gets the same
+requests, over one etcd.
 
     scripts/bench api
     scripts/bench api --json --stores etcd_1 --only create_pods_64,get_pods_64
@@ -47,7 +48,9 @@ _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 class Api:
     """One apiserver process over a cluster of a store."""
 
-    def __init__(self, directory: Path, cluster: Cluster) -> None:
+    def __init__(self, directory: Path, cluster: Cluster, reference: Path | None = None) -> None:
+        """`reference` is the folder of a kube-apiserver that runs instead of ours."""
+        self._reference = reference
         self.authority = Authority(directory, "ca")
         self._serving = self.authority.issue("serving", user="kube-apiserver", hosts=["127.0.0.1"])
         self.admin = self.authority.issue("admin", user="kubernetes-admin", groups=["system:masters"])
@@ -63,20 +66,18 @@ class Api:
         flags = {
             "etcd-servers": stores,
             "secure-port": self.address.rpartition(":")[2],
-            "grpc-port": self.grpc_address.rpartition(":")[2],
             "tls-cert-file": self._serving.cert_file,
             "tls-private-key-file": self._serving.key_file,
             "client-ca-file": self._serving.ca_file,
             "max-requests-inflight": 0,
             "max-mutating-requests-inflight": 0,
-            "log-level": "warning",
             **{name.replace("_", "-"): value for name, value in more.items()},
         }
+        program, own_flags = self._program()
         with (self._directory / "apiserver.log").open("wb") as log:
             self.process = await asyncio.create_subprocess_exec(
-                sys.executable,
-                *("-c", "from minik8s.cli.main import main; main()", "apiserver"),
-                *(f"--{name}={value}" for name, value in flags.items()),
+                *program,
+                *(f"--{name}={value}" for name, value in (flags | own_flags).items()),
                 stdout=log,
                 stderr=log,
             )
@@ -87,6 +88,22 @@ class Api:
             if self.process.returncode is None:
                 self.process.kill()
             await self.process.wait()
+
+    def _program(self) -> tuple[list[str], dict[str, object]]:
+        """Returns the command of the server, and the flags that only it needs."""
+        if self._reference is None:
+            command = [sys.executable, "-c", "from minik8s.cli.main import main; main()", "apiserver"]
+            return command, {"grpc-port": self.grpc_address.rpartition(":")[2], "log-level": "warning"}
+        return [str(self._reference / "kube-apiserver")], {
+            "bind-address": "127.0.0.1",
+            "advertise-address": "127.0.0.1",
+            "authorization-mode": "RBAC",
+            "enable-priority-and-fairness": "false",
+            "service-account-key-file": self._serving.cert_file,
+            "service-account-signing-key-file": self._serving.key_file,
+            "service-account-issuer": "https://kubernetes.default.svc",
+            "service-cluster-ip-range": "10.96.0.0/16",
+        }
 
     async def _ready(self) -> None:
         async with asyncio.timeout(120):
@@ -162,7 +179,7 @@ def cpu_s(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / _TICKS_PER_S
 
 
-async def measure(store: str, wanted: tuple[str, ...], seconds: float) -> dict[str, Any]:
+async def measure(store: str, wanted: tuple[str, ...], seconds: float, reference: Path | None = None) -> dict[str, Any]:
     """Everything wanted over one store."""
     kind, size = STORES[store]
     found: dict[str, Any] = {}
@@ -176,7 +193,7 @@ async def measure(store: str, wanted: tuple[str, ...], seconds: float) -> dict[s
                 load = await h2load(address, "/etcdserverpb.KV/Put", put, clients=64, seconds=seconds)
                 found["store_puts_64"] = {"per_s": load.per_s, "p50_ms": load.p50_ms, "p99_ms": load.p99_ms}
             begun_s = time.monotonic()
-            async with Api(directory, cluster).running() as api:
+            async with Api(directory, cluster, reference).running() as api:
                 found["start_up_s"] = round(time.monotonic() - begun_s, 2)
                 found["memory_empty_mb"] = round(api.memory_mb(), 1)
                 await api.ask("POST", SERVICE_ACCOUNTS, b'{"metadata":{"name":"default"}}')  # No controllers run here.
@@ -184,7 +201,7 @@ async def measure(store: str, wanted: tuple[str, ...], seconds: float) -> dict[s
                 for job in wanted:
                     if job != MEMORY:
                         found[job] = await _job(api, job, seconds)
-            if MEMORY in wanted:
+            if MEMORY in wanted and not reference:
                 found |= await _memory(directory, cluster, found["memory_empty_mb"])
     return found
 
@@ -223,9 +240,14 @@ async def _memory(directory: Path, cluster: Cluster, empty_mb: float) -> dict[st
     }
 
 
-async def run(stores: tuple[str, ...], wanted: tuple[str, ...], seconds: float) -> dict[str, Any]:
+async def run(
+    stores: tuple[str, ...], wanted: tuple[str, ...], seconds: float, reference: Path | None = None
+) -> dict[str, Any]:
     """Everything wanted over every store."""
-    return {store: await measure(store, wanted, seconds) for store in stores}
+    figures = {store: await measure(store, wanted, seconds) for store in stores}
+    if reference:
+        figures["upstream"] = await measure("etcd_1", wanted, seconds, reference)
+    return figures
 
 
 def print_table(found: dict[str, Any]) -> None:
@@ -246,6 +268,7 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=3, help="of each load (3)")
     parser.add_argument("--stores", default=",".join(STORES), help=f"which of {','.join(STORES)} (all)")
     parser.add_argument("--only", default=",".join(names), help=f"which of {','.join(names)} (all)")
+    parser.add_argument("--reference", type=Path, help="folder with a kube-apiserver")
     parser.add_argument("--json", action="store_true", help="print figures as JSON")
     args = parser.parse_args()
     stores = tuple(each for each in args.stores.split(",") if each)
@@ -254,7 +277,7 @@ def main() -> int:
         parser.error(f"no such store or measurement: {', '.join(sorted(unknown))}")
     if not has_etcd():
         stores = tuple(each for each in stores if STORES[each][0] != "etcd")
-    found = asyncio.run(run(stores, wanted, args.seconds))
+    found = asyncio.run(run(stores, wanted, args.seconds, args.reference))
     if args.json:
         print(json.dumps(found))
     else:

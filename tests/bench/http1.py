@@ -57,8 +57,12 @@ class Connection(asyncio.Protocol):
         head = bytes(self._data[:end]).lower()
         at = head.find(b"content-length:")
         length = int(head[at + 15 :].split(b"\r\n", 1)[0]) if at >= 0 else 0
-        if len(self._data) >= end + 4 + length:
+        is_chunked = b"transfer-encoding: chunked" in head  # kube-apiserver sends large responses in chunks.
+        if is_chunked:
+            length = len(self._data) - end - 4
+        if self._data.endswith(b"\r\n0\r\n\r\n") if is_chunked else len(self._data) >= end + 4 + length:
             body = bytes(self._data[end + 4 : end + 4 + length])
+            body = _joined(body) if is_chunked else body
             del self._data[: end + 4 + length]
             waiting, self._waiting = self._waiting, None
             waiting.set_result((int(head[9:12]), body))
@@ -72,6 +76,15 @@ class Connection(asyncio.Protocol):
         self._waiting = asyncio.get_running_loop().create_future()
         self.transport.write(request)
         return await self._waiting
+
+
+def _joined(chunks: bytes) -> bytes:
+    """Returns the content of a body with chunked transfer encoding."""
+    parts, start = [], 0
+    while size := int(chunks[start : (start := chunks.index(b"\r\n", start) + 2)], 16):
+        parts.append(chunks[start : start + size])
+        start += size + 2
+    return b"".join(parts)
 
 
 def request(method: str, path: str, body: bytes = b"", content_type: str = "application/json") -> bytes:
