@@ -4,13 +4,14 @@ With --reference DIR, the programs in that folder create the same pods in turn w
 kube-controller-manager and kube-scheduler, over an etcd of this machine. Their nodes are a small program of this
 benchmark (idle_nodes.py), which does less than any kubelet: compare the CPU time without «nodes», too.
 
-    scripts/bench scale [--nodes 100] [--pods 1000] [--rounds 3] [--reference DIR] [--json]
+    scripts/bench scale [--nodes 100] [--pods 1000] [--rounds 3] [--reference DIR] [--no-deletion] [--json]
 """
 
 import argparse
 import asyncio
 import contextlib
 import json
+import math
 import statistics
 import subprocess
 import sys
@@ -68,11 +69,11 @@ class ControlPlane:
         """Return the memory of each component, with its share of common pages."""
         return {name: sum(memory_kib(pid)[1] for pid in pids) / 1024 for name, pids in self.components.items()}
 
-    def requests(self) -> Counter[str]:
-        """Return how many requests of each kind the API server has served."""
+    def metrics(self) -> str:
+        """Return the metrics of the API server."""
         request = urllib.request.Request(f"{self.url}/metrics", headers={"Authorization": f"Bearer {self.token}"})
         with urllib.request.urlopen(request, context=self.tls, timeout=60) as response:
-            return count_requests(response.read().decode())
+            return str(response.read().decode())
 
 
 def count_requests(metrics: str) -> Counter[str]:
@@ -84,6 +85,17 @@ def count_requests(metrics: str) -> Counter[str]:
                 subresource = sample.labels["subresource"]
                 counts[f"{sample.labels['verb']} {resource}{subresource and '/'}{subresource}"] += int(sample.value)
     return counts
+
+
+def p99_s(before: str, after: str) -> float:
+    """Return the bucket of the API server's histogram that has 99 % of the requests between two of its metrics."""
+    counts: Counter[float] = Counter()
+    for sign, metrics in ((-1, before), (1, after)):
+        for family in text_string_to_metric_families(metrics):
+            for sample in family.samples:
+                if sample.name == "apiserver_request_duration_seconds_bucket" and sample.labels["verb"] != "WATCH":
+                    counts[float(sample.labels["le"])] += sign * int(sample.value)
+    return min(bound for bound, count in counts.items() if count >= 0.99 * counts[math.inf])
 
 
 @contextlib.contextmanager
@@ -134,23 +146,30 @@ async def with_client(plane: ControlPlane, action: Callable[[Client], Any]) -> A
         await transport.close()
 
 
-def measure(plane: ControlPlane, nodes: int, pods: int) -> Figures:
+def measure(plane: ControlPlane, nodes: int, pods: int, *, deletes: bool = True) -> Figures:
     """Create and delete the Deployment. CPU times are in ms per pod, memory is in MiB with all pods running."""
 
     async def work(client: Client) -> Figures:
         await until(lambda: are_ready(plane, client, nodes), "the nodes", failures=StatusError, within_s=_START_S)
         await asyncio.sleep(SETTLE_S)
-        cpu, requests, begun_s = plane.cpu_s(), plane.requests(), time.monotonic()
+        before = plane.metrics()
+        cpu, begun_s = plane.cpu_s(), time.monotonic()
         await client.create(DEPLOYMENTS, _deployment(pods), namespace=_NAMESPACE)
-        await _poll(plane, lambda: _has_ready_pods(client, pods))
+        waits_s = sorted(await _poll(plane, lambda: _has_ready_pods(client, pods)))
         ready_s, used = time.monotonic() - begun_s, plane.cpu_s() - cpu
-        figures = {
+        after = plane.metrics()
+        requests = count_requests(after) - count_requests(before)
+        figures: Figures = {
             "pods_per_s": pods / ready_s,
             "cpu_ms": 1000 * used.total() / pods,
             "components": {name: 1000 * used[name] / pods for name in plane.components},
             "memory_mib": plane.memory_mib(),
-            "requests": {name: count / pods for name, count in (plane.requests() - requests).items()},
+            "requests": {name: count / pods for name, count in requests.items()},
+            "p99_s": p99_s(before, after),
+            "client_p99_s": waits_s[int(0.99 * len(waits_s))],
         }
+        if not deletes:
+            return figures
         cpu, begun_s = plane.cpu_s(), time.monotonic()
         await client.delete(DEPLOYMENTS, _NAME, namespace=_NAMESPACE)
         await _poll(plane, lambda: _has_no_pods(client))
@@ -164,10 +183,16 @@ def measure(plane: ControlPlane, nodes: int, pods: int) -> Figures:
     return figures
 
 
-async def _poll(plane: ControlPlane, condition: Callable[[], Any]) -> None:
-    """Wait for a condition with few requests, as they are measured, too."""
+async def _poll(plane: ControlPlane, condition: Callable[[], Any]) -> list[float]:
+    """Wait for a condition with few requests, as they are measured, too. Returns how long each request took."""
+    waits_s = []
     async with asyncio.timeout(_PODS_S):
-        while not await condition():
+        while True:
+            begun_s = time.monotonic()
+            is_met = await condition()
+            waits_s.append(time.monotonic() - begun_s)
+            if is_met:
+                return waits_s
             plane.check()
             await asyncio.sleep(_POLL_S)
 
@@ -214,7 +239,7 @@ def median(rounds: Iterable[Figures]) -> Figures:
     return result
 
 
-def run(nodes: int, pods: int, rounds: int, programs: Path | None) -> dict[str, Figures]:
+def run(nodes: int, pods: int, rounds: int, programs: Path | None, *, deletes: bool = True) -> dict[str, Figures]:
     """Return the medians of clusters that start in turn."""
     planes: dict[str, Callable[[], contextlib.AbstractContextManager[ControlPlane]]] = {OURS: lambda: ours(nodes)}
     if programs:
@@ -223,22 +248,24 @@ def run(nodes: int, pods: int, rounds: int, programs: Path | None) -> dict[str, 
     for _ in range(rounds):
         for name, start in planes.items():
             with start() as plane:
-                figures[name].append(measure(plane, nodes, pods))
+                figures[name].append(measure(plane, nodes, pods, deletes=deletes))
     return {name: median(each) for name, each in figures.items()}
 
 
 def table(results: Mapping[str, Figures]) -> Iterator[str]:
     """Return the lines that people read."""
-    yield f"{'':<10}{'pods/s':>8}{'CPU per pod':>15}{'deleted after':>16}{'CPU per deletion':>19}"
+    yield f"{'':<10}{'pods/s':>8}{'CPU per pod':>15}{'deleted after':>16}{'CPU per deletion':>19}  p99 latency"
     for name, each in results.items():
         yield (
-            f"{name:<10}{each['pods_per_s']:>8.0f}{each['cpu_ms']:>12.1f} ms{each['deleted_s']:>14.1f} s"
-            f"{each['deletion_cpu_ms']:>16.1f} ms"
+            f"{name:<10}{each['pods_per_s']:>8.0f}{each['cpu_ms']:>12.1f} ms"
+            f"{each.get('deleted_s', math.nan):>14.1f} s{each.get('deletion_cpu_ms', math.nan):>16.1f} ms"
+            f"  all requests: below {each['p99_s']:g} s; reads of one client: {each['client_p99_s']:.2f} s"
         )
     for name, each in results.items():
         yield f"\n{name:<26}{'CPU per pod':>15}{'per deletion':>15}{'memory':>12}"
         for component, cpu_ms in sorted(each["components"].items(), key=lambda item: -item[1]):
-            deletion_ms, memory_mib = each["deletion_components"][component], each["memory_mib"][component]
+            deletion_ms = each.get("deletion_components", {}).get(component, math.nan)
+            memory_mib = each["memory_mib"][component]
             yield f"  {component:<24}{cpu_ms:>12.2f} ms{deletion_ms:>12.2f} ms{memory_mib:>8.0f} MiB"
         yield f"  {'requests per pod':<24}{sum(each['requests'].values()):>12.2f}"
         for request, count in sorted(each["requests"].items(), key=lambda item: -item[1]):
@@ -257,9 +284,10 @@ def main() -> None:
     parser.add_argument(
         "--reference", type=Path, help="folder with kube-apiserver, kube-controller-manager and kube-scheduler"
     )
+    parser.add_argument("--no-deletion", action="store_true", help="end when all pods are ready")
     parser.add_argument("--json", action="store_true")
     args = parser.parse_args()
-    results = run(args.nodes, args.pods, args.rounds, args.reference)
+    results = run(args.nodes, args.pods, args.rounds, args.reference, deletes=not args.no_deletion)
     print(json.dumps(results) if args.json else "\n".join(table(results)))
 
 

@@ -109,6 +109,14 @@ def test_the_page_is_measured():
     assert all(page["first_view_s"] > 0 and page["frames_per_s"] > 0 for page in found.values())
 
 
+def test_the_latency_counts_only_the_requests_between_two_metrics():
+    def metrics(*counts):
+        name, bounds = "apiserver_request_duration_seconds_bucket", ("0.1", "1.0", "+Inf")
+        return "".join(f'{name}{{verb="GET",le="{le}"}} {count}\n' for le, count in zip(bounds, counts, strict=True))
+
+    assert scale.p99_s(metrics(0, 0, 50), metrics(98, 99, 150)) == 1.0
+
+
 def test_a_kind_of_request_that_a_round_lacks_counts_as_zero():
     rounds = [{"cpu_ms": 2.0, "requests": {"GET pods": 3.0}}, {"cpu_ms": 4.0, "requests": {}}]
     assert scale.median(rounds) == {"cpu_ms": 3.0, "requests": {"GET pods": 1.5}}
