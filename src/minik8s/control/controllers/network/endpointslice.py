@@ -332,7 +332,7 @@ def _place(
     spare = len(slices) > 1 or bool(places)
     for slice_, members in zip(slices, kept, strict=True):
         if members or not spare:
-            before = document_of(slice_.endpoints or [])
+            before = msgspec.to_builtins(slice_.endpoints or [])
             is_same = canonical(members) == canonical([_without_hints(endpoint) for endpoint in before])
             places.append(_Place(members, before if is_same else None, slice_))
     return places
@@ -346,7 +346,7 @@ def _compare(decided: Plan, places: Iterable[_Place], labels: dict[str, str]) ->
             decided.create.append(place.new | {"endpoints": members})
             continue
         before = (slice_.metadata and slice_.metadata.labels) or {}
-        if canonical(members) != canonical(document_of(slice_.endpoints or [])) or before != labels:
+        if canonical(members) != canonical(msgspec.to_builtins(slice_.endpoints or [])) or before != labels:
             assert slice_.metadata is not None
             meta = {"uid": slice_.metadata.uid} | (
                 {"labels": dict.fromkeys(before) | labels} if before != labels else {}
