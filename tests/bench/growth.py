@@ -10,6 +10,7 @@ import argparse
 import asyncio
 import contextlib
 import json
+import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
@@ -25,7 +26,7 @@ from tests.waiting import until
 
 NODES, PODS, WRITES = 10, 100, 100
 _AT_ONCE = 16
-_IDLE_SHARE, _IDLE_S, _IDLE_MAX_S = 0.1, 0.5, 20.0
+_IDLE_SHARE, _IDLE_S, _IDLE_MAX_S = 0.3, 1.0, 120.0
 _POLL_S = 0.25
 _DISCOVERY_S = 35.0  # kube-controller-manager looks for new kinds every 30 s.
 _GROUPS = {"deployments": "apps", "customresourcedefinitions": "apiextensions.k8s.io"}
@@ -91,9 +92,9 @@ class Session:
     async def settle(self) -> None:
         """Wait until the components are nearly idle."""
         for _ in range(int(_IDLE_MAX_S / _IDLE_S)):
-            before_s = self.plane.cpu_s().total()
+            before_s = _demand_s(self.plane)
             await asyncio.sleep(_IDLE_S)
-            if self.plane.cpu_s().total() - before_s <= _IDLE_SHARE * _IDLE_S:
+            if _demand_s(self.plane) - before_s <= _IDLE_SHARE * _IDLE_S:
                 return
 
     @contextlib.asynccontextmanager
@@ -203,6 +204,16 @@ CLUSTER_CASES: dict[Callable[[Session, int], Awaitable[Figures]], tuple[int, int
 CASES: dict[Any, tuple[int, int]] = {**CLUSTER_CASES, **growth_parts.CASES}
 
 
+def _demand_s(plane: scale.ControlPlane) -> float:
+    """Return how long the components have run or waited for a core. On a busy machine, they may get little CPU time."""
+    total_ns = 0
+    for pid in (pid for pids in plane.components.values() for pid in pids):
+        for path in Path(f"/proc/{pid}/task").glob("*/schedstat"):
+            with contextlib.suppress(OSError):  # The thread has ended.
+                total_ns += sum(map(int, path.read_text().split()[:2]))
+    return total_ns / 1e9
+
+
 def _pod_spec() -> Document:
     return {"containers": [{"name": "c", "image": "any"}]}
 
@@ -236,7 +247,9 @@ def run(only: Collection[str], programs: Path | None) -> dict[str, dict[str, lis
         for case in cases:
             for count in CASES[case]:
                 await session.enter_namespace()
-                results[case.__name__].setdefault(name, []).append(await case(session, count))
+                figures = await case(session, count)
+                results[case.__name__].setdefault(name, []).append(figures)
+                print(name, case.__name__, count, *(f"{value:.2f}" for value in figures.values()), file=sys.stderr)
 
     planes = {scale.OURS: lambda: scale.ours(NODES)}
     if programs:
