@@ -52,10 +52,10 @@ class Clients:
         self._last_ack_s = now_s
         return True
 
-    async def read(self) -> None:
+    async def read(self, seat: Seat | None = None) -> None:
         """A linearizable read on any member sees all that was acknowledged before it began."""
         world = self._world
-        seat = self._rng.choice(world.live() or [None])  # type: ignore[list-item]
+        seat = seat or self._rng.choice(world.live() or [None])  # type: ignore[list-item]
         if seat is None or seat.node is None:
             await sleep(0.05)
             return

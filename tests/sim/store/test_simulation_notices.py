@@ -3,6 +3,10 @@
 Replacing our own code is against the style everywhere but here, where the missing code is the point.
 """
 
+import asyncio
+import random
+import re
+
 import pytest
 
 from minik8s.store.raft.core import RaftCore
@@ -11,8 +15,9 @@ from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import Append
 from minik8s.store.raft.proposer import Proposer
 from minik8s.store.raft.read_index import ReadIndex
-from tests.sim.store.story import simulate
-from tests.sim.store.world import Faults
+from tests.sim.store.story import Clients, simulate
+from tests.sim.store.virtual_loop import run
+from tests.sim.store.world import CALM, Faults, World
 
 SLOW_DISKS = Faults(slow_sync=0.3, slow_sync_s=0.5, mean_between_s=0.7)
 """Many crashes during a write, which is when it matters what is durable."""
@@ -70,7 +75,10 @@ def proposes_again_as_soon_as_a_later_term_is_seen(patch):
 
 
 def reads_without_confirming_that_it_leads(patch):
-    patch.setattr(ReadIndex, "_ask_peers", lambda self, round_, view: round_.confirmed.update(self.config.members))
+    def ask_peers(self, round_, view, *, everyone=False):
+        round_.confirmed.update(self.config.members)
+
+    patch.setattr(ReadIndex, "_ask_peers", ask_peers)
 
 
 @pytest.mark.slow
@@ -82,13 +90,38 @@ def reads_without_confirming_that_it_leads(patch):
         (truncates_what_follows_any_append, 1, None),
         (commits_what_no_message_verified, 2, None),
         (proposes_again_as_soon_as_a_later_term_is_seen, 1, None),
-        (reads_without_confirming_that_it_leads, 8, None),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_without_a_safeguard_a_seed_fails(safeguard_out, first_seed, faults, monkeypatch):
     safeguard_out(monkeypatch)
-    with pytest.raises(AssertionError, match="seed"):
+    with pytest.raises(AssertionError, match="seed") as violation:
         # Which seed shows it changes with every change of timing; the first named one did when this was written.
         for seed in range(first_seed, first_seed + 25):
             simulate(seed, faults=faults)
+    assert not re.search("TypeError|AttributeError", str(violation.value)), "the patch does not fit the source"
+
+
+async def read_at_a_deposed_leader(seed):
+    """Random faults hardly ever lead here: a leader that is cut off steps down after 1.5 s."""
+    world = World(seed, faults=CALM)
+    clients = Clients(world, random.Random(seed))
+    for name in world.names:
+        world.start(name)
+    await asyncio.sleep(5)
+    assert await clients.write()
+    old = world.seats[world.leader().name]
+    others = [name for name in world.names if name != old.name]
+    for name in others:
+        world.cut |= {(old.name, name), (name, old.name)}
+        world.break_link(old.name, name)
+    assert await clients.write(seat=world.seats[others[0]])
+    assert old.node.is_leader
+    await clients.read(old)
+
+
+def test_a_deposed_leader_serves_a_stale_read_only_without_the_safeguard(monkeypatch):
+    run(read_at_a_deposed_leader(1))
+    reads_without_confirming_that_it_leads(monkeypatch)
+    with pytest.raises(AssertionError, match="read 1 after 2 was acknowledged"):
+        run(read_at_a_deposed_leader(1))
