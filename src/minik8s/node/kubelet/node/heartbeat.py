@@ -37,7 +37,7 @@ log = get_logger(__name__)
 
 LEASE_NAMESPACE = "kube-node-lease"
 LEASE_DURATION_S = 40
-RENEWALS = 4  # within the duration of the Lease
+RENEW_S = 10.0  # a Lease with another duration is renewed in proportion
 STATUS_S = 300.0
 CHECK_S = 5.0
 SHOWN_S = 1.0  # time until the informer shows a status that was sent
@@ -68,6 +68,7 @@ class Heartbeat:
         is_simulated: bool = False,
     ) -> None:
         self._lease_duration_s = lease_duration_s
+        self._renew_s = RENEW_S * lease_duration_s / LEASE_DURATION_S
         self._is_simulated = is_simulated
         self._plugins = plugins
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
@@ -114,7 +115,7 @@ class Heartbeat:
             except StatusError as error:
                 if error.reason == "NotFound":
                     return
-            await sleep(next_renewal_s(self._clock.monotonic_s(), self._lease_duration_s / RENEWALS))
+            await sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
 
     async def _register(self) -> None:
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
@@ -267,8 +268,7 @@ class Heartbeat:
         ]
 
     async def _keep_lease(self) -> None:
-        renew_s = self._lease_duration_s / RENEWALS
-        backoff = Backoff(self._rng, first_s=0.2, max_s=renew_s / 2)
+        backoff = Backoff(self._rng, first_s=0.2, max_s=self._renew_s / 2)
         while True:
             try:
                 await self._renew()
@@ -277,7 +277,7 @@ class Heartbeat:
                 await sleep(backoff.next_s())
             else:
                 backoff.reset()
-                await cluster_timers.sleep(next_renewal_s(self._clock.monotonic_s(), renew_s))
+                await cluster_timers.sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
 
     async def _renew(self) -> None:
         spec = {
