@@ -95,7 +95,7 @@ ORDER = {
     "node/kubelet": "runtime spec lifecycle logs probes volumes images devices pods node server kubelet",
     "node/kubelet/volumes": "* csi",
     "node/proxy": "* proxy",
-    "node/runtime": "errors addresses state id_prefixes images engines * streaming service server",
+    "node/runtime": "errors addresses state id_prefixes images cdi engines * streaming service server",
     "node/runtime/engines": "* fake oci mount_namespace namespace process rootless_images process_or_image",
     "node/runtime/engines/oci": "cni plugins *",
     "store": """

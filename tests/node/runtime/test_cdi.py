@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.cdi import hooks, read_specs, with_devices
+from minik8s.node.runtime.cdi import DeviceNode, OciEdits, oci_edits, read_specs, with_devices
 from minik8s.node.runtime.engines.engine import Bundle
 from minik8s.node.runtime.engines.process import check_hooks
 from minik8s.node.runtime.errors import RuntimeFault
@@ -18,6 +18,7 @@ SPEC = {
         "mounts": [{"hostPath": "/lib/gpu", "containerPath": "/gpu", "options": ["ro"]}],
         "hooks": [{"hookName": "createContainer", "path": "/bin/links", "args": ["links", "/gpu"]}],
         "additionalGids": [0, 44],
+        "deviceNodes": [{"path": "/dev/control", "type": "c", "major": 195, "minor": 255, "fileMode": 0o660}],
     },
     "devices": [
         {
@@ -41,7 +42,8 @@ def test_a_container_gets_what_its_devices_need(tmp_path):
     (tmp_path / "deleted.json").symlink_to("nowhere")
     specs = read_specs([tmp_path, tmp_path / "missing"])
     config = with_devices(container("0", "1"), specs)
-    assert hooks(config, specs) == {"createContainer": [{"path": "/bin/links", "args": ["links", "/gpu"]}]}
+    assert oci_edits(config, specs).device_nodes == [DeviceNode("/dev/control", "c", 195, 255, 0o660)]
+    assert oci_edits(config, specs).hooks == {"createContainer": [{"path": "/bin/links", "args": ["links", "/gpu"]}]}
     assert config.linux.security_context.supplemental_groups == [44]
     assert {each.key: each.value for each in config.envs} == {"DRIVER": b"1.0", "GPU_0": b"yes", "GPU_1": b"yes"}
     assert [(each.container_path, each.host_path, each.readonly) for each in config.mounts] == [
@@ -59,10 +61,12 @@ def test_a_container_gets_what_its_devices_need(tmp_path):
 def test_a_container_does_not_start_without_its_devices(tmp_path, device, message):
     (tmp_path / "gpu.yaml").write_text(json.dumps(SPEC))
     with pytest.raises(RuntimeFault, match=message):
-        hooks(container(device), read_specs([tmp_path]))
+        oci_edits(container(device), read_specs([tmp_path]))
 
 
 def test_the_engine_process_refuses_hooks(tmp_path):
-    bundle = Bundle("c1", tmp_path, container("0"), "s1", cri.PodSandboxConfig(), hooks={"poststop": [{"path": "/a"}]})
+    bundle = Bundle(
+        "c1", tmp_path, container("0"), "s1", cri.PodSandboxConfig(), edits=OciEdits({"poststop": [{"path": "/a"}]})
+    )
     with pytest.raises(RuntimeFault, match="cannot run hooks"):
         check_hooks(bundle)

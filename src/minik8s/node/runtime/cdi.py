@@ -1,15 +1,16 @@
 """Adds devices to containers as CDI specifications (Container Device Interface) describe them.
 
 Drivers write the specifications, as JSON or YAML files. `with_devices` (pure) applies them to a container's
-configuration: environment variables, device nodes, mounts and groups. CRI has no field for hooks, so `hooks` (pure)
-returns them for the engine.
+configuration: environment variables, device nodes, mounts and groups. CRI has no fields for hooks, and for device
+nodes that are given by their numbers: `oci_edits` (pure) returns these for the engine.
 """
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import yaml
 
 from minik8s.kit.process.log import get_logger
@@ -25,7 +26,27 @@ Specs = Mapping[str, list[Mapping[str, Any]]]
 """The full name of a device, `vendor.com/class=device` → what it changes in a container."""
 
 _HOOKS = ("prestart", "createRuntime", "createContainer", "startContainer", "poststart", "poststop")
-_MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+_MALFORMED = (msgspec.ValidationError, ValueError, KeyError, TypeError, AttributeError)
+
+
+class DeviceNode(msgspec.Struct, frozen=True, rename="camel"):
+    """A device file that a specification describes by its type and numbers. The host need not have such a file."""
+
+    path: str
+    type: str
+    major: int = 0
+    minor: int = 0
+    file_mode: int = 0o666
+    permissions: str = "rwm"
+    uid: int | None = None  # None: of the container's user, as the group
+    gid: int | None = None
+
+
+class OciEdits(msgspec.Struct, frozen=True):
+    """What devices need beside the configuration of a container, and only an OCI runtime can do."""
+
+    hooks: Mapping[str, list[dict[str, Any]]] = {}  # as in an OCI configuration
+    device_nodes: Sequence[DeviceNode] = ()
 
 
 def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
@@ -61,8 +82,8 @@ def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConf
     return changed
 
 
-def hooks(config: cri.ContainerConfig, specs: Specs) -> dict[str, list[dict[str, Any]]]:
-    """Returns the hooks of the container's CDI devices, as `hooks` of an OCI configuration. Raises RuntimeFault."""
+def oci_edits(config: cri.ContainerConfig, specs: Specs) -> OciEdits:
+    """Returns what the container's CDI devices need beside the result of `with_devices`. Raises RuntimeFault."""
     by_name: dict[str, list[dict[str, Any]]] = {}
     try:
         for hook in (hook for edits in _edits(config, specs) for hook in edits.get("hooks") or ()):
@@ -70,9 +91,15 @@ def hooks(config: cri.ContainerConfig, specs: Specs) -> dict[str, list[dict[str,
                 raise _failed(f'invalid hook name "{hook["hookName"]}"')
             optional = {field: hook[field] for field in ("args", "env", "timeout") if hook.get(field)}
             by_name.setdefault(hook["hookName"], []).append({"path": hook["path"]} | optional)
+        nodes = [node for edits in _edits(config, specs) for node in edits.get("deviceNodes") or ()]
+        return OciEdits(by_name, [msgspec.convert(node, DeviceNode) for node in nodes if _has_numbers(node)])
     except _MALFORMED as error:
-        raise _failed(f"invalid hook: {error!r}") from error
-    return by_name
+        raise _failed(f"invalid containerEdits: {error!r}") from error
+
+
+def _has_numbers(node: Mapping[str, Any]) -> bool:
+    """Whether a device node is complete without a file of the host."""
+    return bool(node.get("type") and node.get("major"))
 
 
 def _edits(config: cri.ContainerConfig, specs: Specs) -> list[Mapping[str, Any]]:
@@ -88,6 +115,8 @@ def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
         key, _, value = variable.partition("=")
         config.envs.add(key=key, value=value.encode())
     for node in edits.get("deviceNodes") or ():
+        if _has_numbers(node):
+            continue
         host_path, permissions = node.get("hostPath") or node["path"], node.get("permissions") or "rwm"
         config.devices.add(container_path=node["path"], host_path=host_path, permissions=permissions)
     for mount in edits.get("mounts") or ():

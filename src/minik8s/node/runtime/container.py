@@ -10,14 +10,14 @@ again.
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
 from minik8s.kit.data.compact_event import CompactEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.node.runtime.cdi import OciEdits
 from minik8s.node.runtime.container_output import ContainerOutput
 from minik8s.node.runtime.engines import command, shim
 from minik8s.node.runtime.engines.command import ExecSpec, Result, RunningCommand
@@ -76,12 +76,12 @@ class Container:
         if record.state == "exited":
             self.exited.set()
 
-    def prepare(self, hooks: Mapping[str, Any] | None = None) -> None:
-        """Creates the container's files. Call it first, and once. `hooks` are those of its devices.
+    def prepare(self, edits: OciEdits | None = None) -> None:
+        """Creates the container's files. Call it first, and once. `edits` are those of its devices.
 
         Raises RuntimeFault if it can never run, and OSError.
         """
-        prepared = self._engine.prepare(replace(self.bundle, hooks=hooks or {}))
+        prepared = self._engine.prepare(replace(self.bundle, edits=edits or OciEdits()))
         self.record.image_ref = prepared.image_ref
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)

@@ -212,10 +212,10 @@ class RuntimeService:
         return cri.ListPodSandboxResponse(items=sandboxes)
 
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
-        config, hooks = request.config, {}
+        config, edits = request.config, cdi.OciEdits()
         if config.CDI_devices:
             specs = await asyncio.to_thread(cdi.read_specs)
-            config, hooks = cdi.with_devices(config, specs), cdi.hooks(config, specs)
+            config, edits = cdi.with_devices(config, specs), cdi.oci_edits(config, specs)
         sandbox = self._all.sandbox(request.pod_sandbox_id)
         _check_ready(sandbox)
         if not config.metadata.name:
@@ -233,7 +233,7 @@ class RuntimeService:
         self._state.save_container(record)
         container = self._container(record, sandbox)
         try:
-            container.prepare(hooks)
+            container.prepare(edits)
         except (OSError, RuntimeFault) as error:
             await container.discard()
             # The pod's shared resources may have been removed; then the kubelet has to create a new sandbox.

@@ -14,6 +14,7 @@ from typing import Protocol
 import msgspec
 from msgspec.structs import astuple
 
+from minik8s.node.runtime.cdi import OciEdits
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.writable_layer import DiskUsage
 from minik8s.node.runtime.errors import RuntimeFault
@@ -49,7 +50,7 @@ class Bundle(msgspec.Struct, frozen=True):
     sandbox_id: str
     sandbox: PodSandboxConfig
     runtime_handler: str = ""  # of the sandbox
-    hooks: Mapping[str, object] = {}  # of its devices, as in an OCI configuration; only for `Engine.prepare`
+    edits: OciEdits = OciEdits()  # of its devices; only for `Engine.prepare`
 
 
 class Prepared(msgspec.Struct, frozen=True):

@@ -227,7 +227,7 @@ def check_profiles(bundle: Bundle) -> None:
 
 def check_hooks(bundle: Bundle) -> None:
     """Raises RuntimeFault if the container's devices need hooks, which only an OCI runtime can call."""
-    if bundle.hooks:
+    if bundle.edits.hooks:
         raise unimplemented(
             'CDI device injection failed: the engine "process" cannot run hooks. Use `minik8s up --engine oci`'
         )

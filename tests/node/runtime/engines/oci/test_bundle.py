@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from minik8s.node.runtime.cdi import DeviceNode, OciEdits
 from minik8s.node.runtime.engines.engine import Bundle
 from minik8s.node.runtime.engines.oci import cgroup
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, signal_number
@@ -38,14 +39,19 @@ def test_of_an_image_s_accounts_only_so_much_is_read_as_they_may_have(tmp_path):
     assert json.loads((home / "config.json").read_text())["process"]["user"]["uid"] == 1000
 
 
-def test_the_oci_runtime_gets_the_hooks_of_devices(tmp_path):
+def test_the_oci_runtime_gets_the_hooks_and_nodes_of_devices(tmp_path):
     pod, config = cri.PodSandboxConfig(), cri.ContainerConfig(command=["sh"])
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
     hooks = {"createContainer": [{"path": "/bin/links"}]}
-    bundle, image = Bundle("c1", tmp_path, config, "s1", pod, hooks=hooks), Image("", (), (), 0, ImageConfig(), ())
+    bundle = Bundle("c1", tmp_path, config, "s1", pod, edits=OciEdits(hooks, [DeviceNode("/dev/new", "b", 1, 7)]))
+    image = Image("", (), (), 0, ImageConfig(user="5:6"), ())
     make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), HostFeatures("x86_64", (), 0), target="")
-    assert json.loads((tmp_path / "config.json").read_text())["hooks"] == hooks
+    document = json.loads((tmp_path / "config.json").read_text())
+    assert document["hooks"] == hooks
+    numbers = {"type": "b", "major": 1, "minor": 7}
+    assert document["linux"]["devices"] == [numbers | {"path": "/dev/new", "fileMode": 0o666, "uid": 5, "gid": 6}]
+    assert numbers | {"allow": True, "access": "rwm"} in document["linux"]["resources"]["devices"]
 
 
 @pytest.mark.parametrize(

@@ -49,19 +49,20 @@ def make_bundle(
     )
     passwd, group = (read(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user_name = users.requested_user(security, image.config.user)
+    is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
+    user = users.resolve(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
+    described = devices.described_devices(bundle.edits.device_nodes, user.uid, user.gid)
     place = ContainerIsolation(
         hostname=sandbox.hostname,
         namespaces=_namespaces(security, sandbox, target),
         cgroup=f"{sandbox.cgroup_parent}/{bundle.id}" if has_cgroup else "",
-        devices=devices.container_devices(config.devices, is_privileged=security.privileged),
+        devices=devices.container_devices(config.devices, is_privileged=security.privileged, described=described),
         seccomp=_seccomp(security, granted(config, host), host),
     )
-    is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
-    user = users.resolve(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
     document = render(config, image.config, user, mounts, place, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
-    if bundle.hooks:
-        document["hooks"] = bundle.hooks
+    if bundle.edits.hooks:
+        document["hooks"] = bundle.edits.hooks
     (bundle.home / "config.json").write_text(json.dumps(document))
     overlay.lay_out(bundle.home, image.layers)
     return user

@@ -5,6 +5,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from minik8s.node.runtime.cdi import DeviceNode
 from minik8s.node.runtime.engines.oci.spec import DeviceFile
 from minik8s.node.runtime.errors import invalid
 from minik8s.wire.cri import api_pb2 as cri
@@ -13,13 +14,15 @@ from minik8s.wire.cri import api_pb2 as cri
 _OWN = {"pts", "shm", "mqueue", "fd", "console"}
 
 
-def container_devices(requested: Iterable[cri.Device], *, is_privileged: bool) -> list[DeviceFile]:
-    """Returns the devices of a container: the requested ones, and if it is privileged, all of the host.
+def container_devices(
+    requested: Iterable[cri.Device], *, is_privileged: bool, described: Iterable[DeviceFile] = ()
+) -> list[DeviceFile]:
+    """Returns the devices of a container: the requested and described ones, and if it is privileged, all of the host.
 
     Raises RuntimeFault.
     """
     devices = {device.path: device for device in all_devices()} if is_privileged else {}
-    return list((devices | {device.path: device for device in requested_devices(requested)}).values())
+    return list((devices | {device.path: device for device in (*requested_devices(requested), *described)}).values())
 
 
 def requested_devices(devices: Iterable[cri.Device]) -> Iterator[DeviceFile]:
@@ -34,6 +37,14 @@ def requested_devices(devices: Iterable[cri.Device]) -> Iterator[DeviceFile]:
             yield device_file
         else:
             raise invalid(f'device "{device.host_path}" is not a device of this host')
+
+
+def described_devices(nodes: Iterable[DeviceNode], uid: int, gid: int) -> Iterator[DeviceFile]:
+    """Yields the devices that CDI specifications give by their numbers, for a container with this user and group."""
+    for node in nodes:
+        owner = (uid if node.uid is None else node.uid, gid if node.gid is None else node.gid)
+        kind = "b" if node.type == "b" else "c"
+        yield DeviceFile(node.path, kind, node.major, node.minor, node.file_mode & 0o7777, *owner, node.permissions)
 
 
 def all_devices() -> Iterator[DeviceFile]:
