@@ -26,9 +26,10 @@ from tests.waiting import until
 
 NODES, PODS, WRITES = 10, 100, 100
 _AT_ONCE = 16
-_IDLE_SHARE, _IDLE_S, _IDLE_MAX_S = 0.3, 1.0, 120.0
+_IDLE_SHARE, _IDLE_S, _IDLE_MAX_S = 0.15, 0.5, 60.0
+_IDLE_WRITES = 3  # of Leases, within _IDLE_S
 _POLL_S = 0.25
-_DISCOVERY_S = 35.0  # kube-controller-manager looks for new kinds every 30 s.
+_DISCOVERY_S = {scale.OURS: 10.0, scale.REFERENCE: 35.0}  # kube-controller-manager looks for new kinds every 30 s.
 _GROUPS = {"deployments": "apps", "customresourcedefinitions": "apiextensions.k8s.io"}
 # The components of a row, by parts of their names in both kinds of clusters.
 CONTROLLERS, SERVERS, ALL = ("controller",), ("apiserver", "store", "etcd"), ("",)
@@ -90,12 +91,20 @@ class Session:
                 await asyncio.sleep(_POLL_S)
 
     async def settle(self) -> None:
-        """Wait until the components are nearly idle."""
+        """Wait until the components use little CPU time, and hardly write: on a busy machine they get little time."""
+        idle, (cpu_s, revision) = 0, await self._progress()
         for _ in range(int(_IDLE_MAX_S / _IDLE_S)):
-            before_s = _demand_s(self.plane)
             await asyncio.sleep(_IDLE_S)
-            if _demand_s(self.plane) - before_s <= _IDLE_SHARE * _IDLE_S:
+            before_s, before, (cpu_s, revision) = cpu_s, revision, await self._progress()
+            is_idle = cpu_s - before_s <= _IDLE_SHARE * _IDLE_S and revision - before <= _IDLE_WRITES
+            idle = idle + 1 if is_idle else 0
+            if idle == 2:
                 return
+
+    async def _progress(self) -> tuple[float, int]:
+        """Return the CPU time of all components, and the revision of the store."""
+        namespaces = json.loads(await self.call("list", "namespaces", limit="1"))
+        return self.plane.cpu_s().total(), int(namespaces["metadata"]["resourceVersion"])
 
     @contextlib.asynccontextmanager
     async def measured(self, figures: Figures, count: int, rows: Mapping[str, Sequence[str]]) -> AsyncIterator[None]:
@@ -204,16 +213,6 @@ CLUSTER_CASES: dict[Callable[[Session, int], Awaitable[Figures]], tuple[int, int
 CASES: dict[Any, tuple[int, int]] = {**CLUSTER_CASES, **growth_parts.CASES}
 
 
-def _demand_s(plane: scale.ControlPlane) -> float:
-    """Return how long the components have run or waited for a core. On a busy machine, they may get little CPU time."""
-    total_ns = 0
-    for pid in (pid for pids in plane.components.values() for pid in pids):
-        for path in Path(f"/proc/{pid}/task").glob("*/schedstat"):
-            with contextlib.suppress(OSError):  # The thread has ended.
-                total_ns += sum(map(int, path.read_text().split()[:2]))
-    return total_ns / 1e9
-
-
 def _pod_spec() -> Document:
     return {"containers": [{"name": "c", "image": "any"}]}
 
@@ -241,7 +240,7 @@ def run(only: Collection[str], programs: Path | None) -> dict[str, dict[str, lis
 
     async def measure(name: str, plane: scale.ControlPlane, client: Client) -> None:
         await until(lambda: scale.are_ready(plane, client, NODES), "the nodes", failures=StatusError)
-        session = Session(plane, client, discovery_s=_DISCOVERY_S if name == scale.REFERENCE else 0)
+        session = Session(plane, client, discovery_s=_DISCOVERY_S[name])
         await session.enter_namespace()
         await session.run_pods()  # The first pods import modules and fill caches.
         for case in cases:
