@@ -82,6 +82,22 @@ async def test_large_answers_are_compressed_and_small_ones_are_not(world):
 
 
 @scenario
+async def test_a_list_that_is_sent_in_parts_arrives_whole(world):
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        path = "/api/v1/namespaces/default/configmaps"
+        texts = {name: name * 1_000_000 for name in "abcde"}
+        for name, text in texts.items():
+            await session.post(path, json={"metadata": {"name": name}, "data": {"x": text}})
+        plain = await session.get(path, headers={"Accept-Encoding": "identity"})
+        body = await plain.read()
+        compressed = await session.get(path)
+        assert (plain.content_length, body[-2:]) == (len(body), b"}\n")
+        assert (compressed.headers["Content-Encoding"], compressed.content_length) == ("gzip", None)
+        for document in (json.loads(body), await compressed.json()):
+            assert {item["metadata"]["name"]: item["data"]["x"] for item in document["items"]} == texts
+
+
+@scenario
 async def test_every_answer_has_its_headers(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         body = {"metadata": {"name": "a"}, "nope": 1}

@@ -5,6 +5,8 @@ Called by `http`.
 
 import asyncio
 import gzip
+import zlib
+from collections.abc import AsyncIterator
 
 import msgspec
 from aiohttp import web
@@ -14,6 +16,8 @@ from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.rest import content_negotiation
 
 _GZIP_BYTES_MIN = 128 * 1024
+_WHOLE_BYTES_MAX = 4 * 1024 * 1024
+_PART_BYTES = 512 * 1024
 _BROWSERS = ("curl/", "Wget/", "Mozilla/")
 
 _encode = msgspec.json.Encoder().encode
@@ -23,17 +27,43 @@ async def document(
     http: web.Request, body: bytes, code: int, shape: content_negotiation.ResponseFormat
 ) -> web.Response:
     """Returns a response in the requested format."""
+    ending = b""
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
+    elif wants_pretty(http):
+        body = pretty(body)
     else:
-        body = pretty(body) if wants_pretty(http) else body + b"\n"
-    response = web.Response(body=body, status=code, headers={"Content-Type": shape.content_type})
+        ending = b"\n"
+    headers = {"Content-Type": shape.content_type}
+    is_large = len(body) > _WHOLE_BYTES_MAX
+    content: bytes | AsyncIterator[bytes]
     if len(body) > _GZIP_BYTES_MIN and "gzip" in http.headers.get("Accept-Encoding", ""):
+        headers |= {"Content-Encoding": "gzip", "Vary": "Accept-Encoding"}
         # zlib releases the interpreter lock, so other requests run meanwhile.
-        response.body = await asyncio.to_thread(gzip.compress, body, 1)
-        response.headers["Content-Encoding"] = "gzip"
-        response.headers["Vary"] = "Accept-Encoding"
-    return response
+        if is_large:
+            content = _compressed(_parts(body, ending))
+        else:
+            content = await asyncio.to_thread(gzip.compress, body + ending, 1)
+    elif is_large:
+        headers["Content-Length"] = str(len(body) + len(ending))
+        content = _parts(body, ending)
+    else:
+        content = body + ending
+    return web.Response(body=content, status=code, headers=headers)
+
+
+async def _parts(body: bytes, ending: bytes) -> AsyncIterator[bytes]:
+    """Yields a body as fast as the client reads it. Clients that list at the same time then share one copy."""
+    for start in range(0, len(body), _PART_BYTES):
+        yield body[start : start + _PART_BYTES]
+    yield ending
+
+
+async def _compressed(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    compressor = zlib.compressobj(1, wbits=16 + zlib.MAX_WBITS)  # with the header and trailer of gzip
+    async for part in parts:
+        yield await asyncio.to_thread(compressor.compress, part)
+    yield compressor.flush()
 
 
 def failure(http: web.Request, error: StatusError) -> web.Response:
