@@ -63,11 +63,11 @@ class Stage:
         self._pods |= pods
         for body in pods.values():
             self._emit("ADDED", body)
-        await self.done.wait()
+        await asyncio.wait_for(self.done.wait(), 600)
 
     async def call(self, request: Request) -> Response:
         if request.verb == "list":
-            items = self._nodes if request.resource == "nodes" and "limit" not in request.query else []
+            items = self._nodes if request.resource == "nodes" and request.query.get("limit") != "1" else []
             # As at the beginning, as nobody can wait for a revision of which no event will tell.
             return Response(b'{"metadata":{"resourceVersion":"1"},"items":[' + b",".join(items) + b"]}")
         if request.subresource == "binding":
