@@ -37,8 +37,7 @@ from minik8s.kit.time.clock import SystemClock
 # Many Helm charts request ephemeral-storage.
 _CAPACITY = {"cpu": "32", "memory": "256Gi", "pods": "110", "ephemeral-storage": "1Ti"}
 
-_STARTING_MAX = 32
-"""Nodes that start at the same time. The requests of a thousand would wait for each other until they time out."""
+_CONCURRENT_STARTS = 32
 _STARTING_S, _READY_CHECK_S = 20.0, 0.1
 
 if TYPE_CHECKING:
@@ -57,11 +56,13 @@ class Nodes:
         kubelets: Mapping[str, "Kubelet"],
         runtimes: Sequence["RuntimeServer"],
         devices: Sequence["SimulatedDevices"] = (),
+        concurrent_starts: int = _CONCURRENT_STARTS,
     ) -> None:
         self.registry = CollectorRegistry()
         self._kubelets = kubelets
         self._runtimes = runtimes
         self._devices = devices
+        self._concurrent_starts = concurrent_starts
         gauge = Gauge("kubelet_running_pods", "Pods on all of these nodes.", registry=self.registry)
         gauge.set_function(self._count_pods)
 
@@ -79,7 +80,7 @@ class Nodes:
             for runtime in self._runtimes:
                 beneath.create_task(runtime.run())
             async with asyncio.TaskGroup() as group:
-                starting = asyncio.Semaphore(_STARTING_MAX)
+                starting = asyncio.Semaphore(self._concurrent_starts)
                 waiting = [(kubelet, group.create_task(kubelet.stand_by())) for kubelet in self._kubelets.values()]
                 for kubelet, standing_by in waiting:
                     await starting.acquire()
@@ -200,6 +201,14 @@ Example:
     help="Duration of the Lease of each node, rounded up to whole seconds. A node renews it after a quarter of this "
     "time, which must be shorter than --node-monitor-grace-period of the controllers.",
 )
+@click.option(
+    "--concurrent-starts",
+    type=click.IntRange(min=1),
+    default=_CONCURRENT_STARTS,
+    show_default=True,
+    help="Number of nodes that start at the same time. If hundreds do, their requests wait for each other until they "
+    "time out.",
+)
 @node_labels_flag
 @restart_backoff_flag
 @cloud_provider_flag
@@ -234,6 +243,7 @@ def command(
     devices: str,
     device_slices: Path | None,
     node_lease_duration: float,
+    concurrent_starts: int,
     node_labels: str,
     container_restart_backoff: float,
     cloud_provider: str,
@@ -322,7 +332,7 @@ def command(
             rng=rng,
             connection=server_of_node.connection,
         )
-    return Nodes(kubelets, runtimes, offers)
+    return Nodes(kubelets, runtimes, offers, concurrent_starts)
 
 
 def _certificate(directory: Path, name: str) -> Path:

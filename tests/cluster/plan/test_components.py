@@ -59,6 +59,7 @@ def test_more_than_a_thousand_nodes_have_several_processes_and_longer_leases(tmp
     assert value(first, "--health-port") != value(second, "--health-port")
     assert value(first, "--cluster-dir") and not value(second, "--cluster-dir")
     assert value(second, "--node-lease-duration") == value(plan["controllers"], "--node-monitor-grace-period") == "80s"
+    assert value(second, "--concurrent-starts") == "20"
 
 
 def test_nodes_that_run_nothing_take_the_flags_of_kubelets(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ The components of nodes are in `nodes`, stores and API servers in `servers`, and
 `network_components`.
 """
 
+import math
 import re
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -41,6 +42,7 @@ _AUTHENTICATION = re.compile("server|certificate-authority|certificates-dir|(pro
 _SERVER_GRACE = "10s"  # how long API servers and DNS servers of a lost machine stay in use
 _HISTORY_S = 150.0  # API servers keep versions for at least 300 s
 _NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the controllers
+_STARTING_NODES_MAX = 40  # simulated nodes that start at the same time, in all their processes together
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
@@ -235,6 +237,7 @@ class _Layout:
         }
         if self._node_lease_s != _NODE_LEASE_S:
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
+            flags["concurrent-starts"] = math.ceil(_STARTING_NODES_MAX / len(self._cluster.node_agents))
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
         return task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 

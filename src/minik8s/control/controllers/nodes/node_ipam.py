@@ -8,6 +8,7 @@ import ipaddress
 from collections.abc import Iterable, Iterator
 
 from minik8s.api.core_v1 import NODES, Node
+from minik8s.api.errors import StatusError
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
 from minik8s.control.controllers.shared.concurrent_writes import write_each
@@ -19,6 +20,7 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 _ALL_NODES = "nodes"
+_CONFLICT_RETRY_S = 0.1
 
 
 def allocate(cluster_cidr: str, mask_size: int, nodes: Iterable[Node]) -> dict[str, str]:
@@ -111,16 +113,25 @@ class NodeIpamController:
         allocated = [allocate(cidr, size, nodes) for cidr, size in self._ranges.items()]
         without = [node for node in nodes if not (node.spec and node.spec.podCIDR)]
         served = [node for node in without if all(node.metadata.name in each for each in allocated)]
+        changed: list[Node] = []
 
         async def assign(node: Node) -> None:
             cidrs = [each[node.metadata.name] for each in allocated]
             # The patch must fail if the Node has changed: a write of the previous leader may arrive late.
             meta = {"resourceVersion": node.metadata.resourceVersion}
             patch = {"metadata": meta, "spec": {"podCIDR": cidrs[0], "podCIDRs": cidrs}}
-            await writes.patch(NODES, node.metadata.name, patch)
+            try:
+                await writes.patch(NODES, node.metadata.name, patch)
+            except StatusError as error:
+                # New nodes change often. A backoff that grows with each conflict would delay all other nodes.
+                if error.reason != "Conflict":
+                    raise
+                changed.append(node)
 
         await write_each(served, assign)
         self._pacing.pause(key, len(nodes))
+        if changed:
+            return _CONFLICT_RETRY_S
         for node in without:
             if not all(node.metadata.name in each for each in allocated):
                 self._report_exhaustion(node)
