@@ -6,7 +6,7 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from minik8s.cli.nodes import _STARTING_MAX, Nodes, _capacity, command
+from minik8s.cli.nodes import _CONCURRENT_STARTS, Nodes, _capacity, command
 from minik8s.kit.process.health import Check
 from tests.waiting import until
 
@@ -79,15 +79,15 @@ class SlowKubelet:
 
 def test_many_nodes_start_one_after_the_other() -> None:
     async def scenario() -> None:
-        kubelets = {f"n{number}": SlowKubelet() for number in range(_STARTING_MAX + 2)}
+        kubelets = {f"n{number}": SlowKubelet() for number in range(_CONCURRENT_STARTS + 2)}
         running = asyncio.create_task(Nodes(kubelets, []).run())  # type: ignore[arg-type]
-        await until(lambda: SlowKubelet.running >= _STARTING_MAX)
-        assert SlowKubelet.running == _STARTING_MAX
+        await until(lambda: SlowKubelet.running >= _CONCURRENT_STARTS)
+        assert SlowKubelet.running == _CONCURRENT_STARTS
         assert [name for name, kubelet in kubelets.items() if kubelet.is_standing_by] == list(kubelets)[-2:]
         kubelets["n3"].ready.set()
-        await until(lambda: SlowKubelet.running == _STARTING_MAX + 1)
+        await until(lambda: SlowKubelet.running == _CONCURRENT_STARTS + 1)
         kubelets["n5"].ready.set()
-        await until(lambda: SlowKubelet.running == _STARTING_MAX + 2)
+        await until(lambda: SlowKubelet.running == _CONCURRENT_STARTS + 2)
         running.cancel()
 
     asyncio.run(scenario())
