@@ -216,7 +216,11 @@ CASES = (
         WEB,
         "the ResourceQuota NS/few is used up",
         "\napiVersion: v1\nkind: ResourceQuota\nmetadata: {name: few}\nspec: {hard: {pods: 1}}\n---"
-        + deployment(replicas=3),
+        + deployment(replicas=0),
+        (  # A quota admits all pods until it has a status.
+            "kubectl -n NS wait resourcequota/few --for=jsonpath={.status.used.pods}=0 --timeout=100s",
+            "kubectl -n NS scale deployment web --replicas=3",
+        ),
     ),
     Case(
         "quota-requests",
