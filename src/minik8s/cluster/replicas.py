@@ -8,6 +8,7 @@ is interrupted, the next one reads this entry, asks the store for the result, an
 """
 
 import shutil
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -27,6 +28,9 @@ from minik8s.cluster.startup.waiting import StartupError, wait_for
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2
 
+# API servers read the list of members every 2 s. One that has not done so loses the store with the members it knows.
+_DISCOVERY_S = 2.5
+
 
 class Replicas:
     """Changes the store's members on this machine. Methods raise ClusterError, StartupError and OSError."""
@@ -42,15 +46,19 @@ class Replicas:
         """Change the number of members. The newest are removed first. None: only finish an earlier change."""
         with self._changing():
             count = count or len(self.cluster.store_names)
-            while len(self.cluster.store_names) < count:
-                self._add()
+            if len(self.cluster.store_names) < count:
+                while len(self.cluster.store_names) < count:
+                    self._add()
+                time.sleep(_DISCOVERY_S)
             while len(self.cluster.store_names) > count:
                 self._remove(self.cluster.store_names[-1])
 
     def add(self) -> str:
         """Add a member. Returns its name."""
         with self._changing():
-            return self._add()
+            name = self._add()
+            time.sleep(_DISCOVERY_S)
+            return name
 
     def remove(self, name: str) -> None:
         """Remove a member. Refused if the others would have no majority."""

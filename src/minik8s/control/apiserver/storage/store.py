@@ -41,7 +41,7 @@ _LIMITS = RpcLimits(
     keepalive_timeout_s=3.0,
 )
 _PAUSE_S = 0.05  # after a round of failures
-_FOLLOW_EVERY_S = 2.0  # less than it takes to replace all members one by one
+_FOLLOW_EVERY_S = 2.0  # `minik8s store member add` waits longer than this, so that old members can be removed next
 _ENDPOINT_FAILED = frozenset({StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED})
 # As upstream, below the prefix of the API server: its etcd user may have no right to other keys.
 _HEALTH_READ = rpc.RangeRequest(key=b"/registry/health", count_only=True).SerializeToString()
