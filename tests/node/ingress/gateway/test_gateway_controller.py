@@ -94,9 +94,10 @@ async def test_without_the_kinds_nothing_is_served():
 
         async def is_closed() -> bool:
             try:
-                await ask(address, 8080)
+                _, writer = await asyncio.open_connection(address, 8080)
             except OSError:
                 return True
+            writer.close()
             return False
 
         await until(is_closed)
