@@ -174,7 +174,7 @@ class Load:
         begun_s = time.monotonic()
         for number in range(int(self.spec["seconds"] * WATCH_WRITES_PER_S)):
             await asyncio.sleep(begun_s + number / WATCH_WRITES_PER_S - time.monotonic())
-            patch = json.dumps({"metadata": {"annotations": {"sent": f"<{time.monotonic()}>"}}}).encode()
+            patch = json.dumps({"metadata": {"annotations": {"sent": f"({time.monotonic()})"}}}).encode()
             asked = request("PATCH", f"{PODS}/{self.names[0]}", patch, "application/merge-patch+json")
             status, body = await writer.ask(asked)
             assert status == 200, body
@@ -188,7 +188,7 @@ class Load:
         data = b""
         while True:
             data += await connection.lines.get()
-            while (at := data.find(b'"sent":"<')) >= 0 and (end := data.find(b'>"', at)) >= 0:
+            while (at := data.find(b'"sent":"(')) >= 0 and (end := data.find(b')"', at)) >= 0:
                 self.latencies.append(time.monotonic() - float(data[at + 9 : end]))
                 data = data[end + 2 :]
 
