@@ -252,21 +252,25 @@ def run(nodes: int, pods: int, rounds: int, programs: Path | None, *, deletes: b
     return {name: median(each) for name, each in figures.items()}
 
 
+def _cell(figure: float | None, form: str) -> str:
+    return "-" if figure is None else form.format(figure)
+
+
 def table(results: Mapping[str, Figures]) -> Iterator[str]:
     """Return the lines that people read."""
     yield f"{'':<10}{'pods/s':>8}{'CPU per pod':>15}{'deleted after':>16}{'CPU per deletion':>19}  p99 latency"
     for name, each in results.items():
         yield (
             f"{name:<10}{each['pods_per_s']:>8.0f}{each['cpu_ms']:>12.1f} ms"
-            f"{each.get('deleted_s', math.nan):>14.1f} s{each.get('deletion_cpu_ms', math.nan):>16.1f} ms"
+            f"{_cell(each.get('deleted_s'), '{:.1f} s'):>16}{_cell(each.get('deletion_cpu_ms'), '{:.1f} ms'):>19}"
             f"  all requests: below {each['p99_s']:g} s; reads of one client: {each['client_p99_s']:.2f} s"
         )
     for name, each in results.items():
         yield f"\n{name:<26}{'CPU per pod':>15}{'per deletion':>15}{'memory':>12}"
         for component, cpu_ms in sorted(each["components"].items(), key=lambda item: -item[1]):
-            deletion_ms = each.get("deletion_components", {}).get(component, math.nan)
+            deletion_ms = _cell(each.get("deletion_components", {}).get(component), "{:.2f} ms")
             memory_mib = each["memory_mib"][component]
-            yield f"  {component:<24}{cpu_ms:>12.2f} ms{deletion_ms:>12.2f} ms{memory_mib:>8.0f} MiB"
+            yield f"  {component:<24}{cpu_ms:>12.2f} ms{deletion_ms:>15}{memory_mib:>8.0f} MiB"
         yield f"  {'requests per pod':<24}{sum(each['requests'].values()):>12.2f}"
         for request, count in sorted(each["requests"].items(), key=lambda item: -item[1]):
             if count >= 0.05:
