@@ -13,5 +13,5 @@ NAMES = ("selector", "config-map", "secret-key", "quota", "api-group")
 def test_the_second_line_repairs_what_the_first_names(cluster: Cluster) -> None:
     with ports() as replacements:
         runs = [Run(case, str(cluster.kubeconfig), replacements) for case in CASES if case.name in NAMES]
-        play(runs)
+        play(runs, records=False)
     assert {run.case.name: run.state for run in runs} == dict.fromkeys(NAMES, "fixed")

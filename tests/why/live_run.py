@@ -184,8 +184,8 @@ def slim(document: dict[str, Any]) -> dict[str, Any]:
     return document | {"metadata": metadata | ({"annotations": notes} if notes else {})}
 
 
-def play(runs: list[Run]) -> None:
-    """Runs some cases at once, and prints a line for each that ends."""
+def play(runs: list[Run], *, records: bool = True) -> None:
+    """Runs some cases at once, and prints a line for each that ends. `records`: replace their recorded objects."""
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(Run.begin, runs))
     left, end = list(runs), time.monotonic() + WITHIN_S
@@ -193,7 +193,8 @@ def play(runs: list[Run]) -> None:
         for run in list(left):
             if not run.is_answered:
                 if run.is_named():
-                    run.record()
+                    if records:
+                        run.record()
                     run.is_answered, run.state = True, run.shell(run.second) or "fixed"
                     run.state = "named" if run.case.name in ONLY_NAMED else run.state
             elif run.state != "fixed" or run.is_fixed():
