@@ -32,7 +32,9 @@ ALLOWED = {
     "why": {"control", "kubectl", "client", "api", "kit"},
     "timeline": {"cluster", "api", "kit"},
     "ui": {"timeline", "cluster", "api", "kit"},
+    "sweep": {"testing", "timeline", "cluster", "kubectl", "api", "kit"},
     "cli": {
+        "sweep",
         "testing",
         "why",
         "ui",
@@ -109,11 +111,8 @@ ORDER = {
     "store/raft": """
         errors cluster_configuration config election frames snapshots journal messages pysync peers pacing core * node
     """,
-    "testing": "* cluster sweeping plugin",
-    "testing/sweeping": """
-        cpu_times objects changes outcomes program scenario clusters schema_changes disturbances
-        run sweep_cluster cluster_pool findings page_timeline trials races results sweep known_findings decorator
-    """,
+    "sweep": "observation setup disturbances runs verdict reports * sweep known_findings decorator",
+    "testing": "* cluster plugin",
 }
 GRPC_ADAPTERS = {
     "cluster/calls/members.py",
@@ -172,6 +171,8 @@ def layer_faults(place: str, tree: ast.Module) -> list[str]:
         parts = name.split(".")
         if parts[0] != "minik8s" or len(parts) < 2:
             continue
+        if (place, name) == ("testing/__init__.py", "minik8s.sweep.decorator"):
+            continue  # `minik8s.testing.sweep` is the decorator's public name. It is imported on first use.
         if parts[1] != own and parts[1] not in ALLOWED.get(own, set()):
             faults.append(f"{place}:{line}: {own} must not import {parts[1]}; it may import {sorted(ALLOWED[own])}")
         strangers = STRANGERS.get(own, set())
@@ -308,10 +309,10 @@ def test_time_and_chance_come_in_through_the_constructor():
         f"{place}:{line}: take a kit.clock.Clock or a random.Random instead of importing {name}"
         for place, tree in modules()
         for name, line in imports(tree)
-        if name in banned and not place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/"))
+        if name in banned and not place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/"))
     ]
     for place, tree in modules():
-        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/")):
+        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/")):
             continue
         if not re.search(r"\b(random|os)\.", (PACKAGE / place).read_text()):
             continue

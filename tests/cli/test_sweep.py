@@ -7,12 +7,12 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.sweep import command
+from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS
+from minik8s.sweep.observation.outcomes import Difference
+from minik8s.sweep.sweep import Sweep
+from minik8s.sweep.verdict.findings import Finding
+from minik8s.sweep.verdict.results import NotTried, SweepResult
 from minik8s.testing import sweep
-from minik8s.testing.sweeping.disturbances import CHANGED, KINDS
-from minik8s.testing.sweeping.findings import Finding
-from minik8s.testing.sweeping.outcomes import Difference
-from minik8s.testing.sweeping.results import NotTried, SweepResult
-from minik8s.testing.sweeping.sweep import Sweep
 
 FOUND = Finding(None, [Difference("crashed", actual="1")], [], 3, 3)
 

@@ -8,8 +8,8 @@ import pytest
 
 from minik8s.cli import sweep_pages
 from minik8s.cluster.records.cluster import ClusterError
-from minik8s.testing.sweeping.disturbances import parse
-from minik8s.testing.sweeping.outcomes import RunOutcome
+from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.timeline.document import Timeline
 
 FIRST, SECOND, THIRD = (parse(f"lost:create:configmaps:default/web:{number}") for number in (1, 2, 3))

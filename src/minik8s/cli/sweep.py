@@ -168,14 +168,14 @@ def command(
     """
     from minik8s.cli.sweep_pages import SweepPages
     from minik8s.cluster.startup.waiting import StartupError  # imported late, because it loads gRPC
+    from minik8s.sweep import known_findings
+    from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, parse
+    from minik8s.sweep.setup.scenario import Scenario, manifests, wait
+    from minik8s.sweep.sweep import Sweep, SweepError
+    from minik8s.sweep.verdict.findings import text
+    from minik8s.sweep.verdict.results import as_json as result_as_json
+    from minik8s.sweep.verdict.results import summary
     from minik8s.testing.cluster_handle import KubectlError
-    from minik8s.testing.sweeping import known_findings
-    from minik8s.testing.sweeping.disturbances import CHANGED, KINDS, parse
-    from minik8s.testing.sweeping.findings import text
-    from minik8s.testing.sweeping.results import as_json as result_as_json
-    from minik8s.testing.sweeping.results import summary
-    from minik8s.testing.sweeping.scenario import Scenario, manifests, wait
-    from minik8s.testing.sweeping.sweep import Sweep, SweepError
 
     with errors_as_messages(ClusterError, KubectlError, StartupError, SweepError, ValueError, OSError):
         if unknown := {*kinds} - {*KINDS, CHANGED}:

@@ -10,12 +10,12 @@ import msgspec
 
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.records.cluster import ClusterError
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.page_timeline import with_program
+from minik8s.sweep.verdict.findings import Finding, text
 from minik8s.testing.fault_injection import FaultInjection
 from minik8s.testing.html_report import write_page
-from minik8s.testing.sweeping.disturbances import Disturbance
-from minik8s.testing.sweeping.findings import Finding, text
-from minik8s.testing.sweeping.outcomes import RunOutcome
-from minik8s.testing.sweeping.page_timeline import with_program
 from minik8s.timeline.collect import collect
 from minik8s.timeline.document import Timeline, encode
 from minik8s.timeline.faults import cluster_time_ms

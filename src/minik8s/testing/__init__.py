@@ -12,8 +12,8 @@ use.
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from minik8s.sweep.decorator import sweep
     from minik8s.testing.cluster import Cluster
-    from minik8s.testing.sweeping.decorator import sweep
 
 __all__ = ["Cluster", "sweep"]
 
@@ -24,7 +24,7 @@ def __getattr__(name: str) -> object:
 
         return Cluster
     if name == "sweep":
-        from minik8s.testing.sweeping.decorator import sweep
+        from minik8s.sweep.decorator import sweep
 
         return sweep
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,0 +1,89 @@
+"""The decorator `minik8s.testing.sweep`, which repeats a test with one disturbance at a time."""
+
+import functools
+import inspect
+import warnings
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from minik8s.api.duration import duration_s
+from minik8s.sweep import known_findings
+from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.sweep import Sweep
+from minik8s.sweep.verdict.findings import text
+from minik8s.sweep.verdict.results import summary
+
+if TYPE_CHECKING:
+    from minik8s.testing.fault_injection import FaultInjection
+
+Test = Callable[..., None]
+
+
+def sweep(
+    *program: str,
+    crds: str | Path | Sequence[str | Path] = (),
+    given: str | Path | Sequence[str | Path] = (),
+    engine: str = "fake",
+    clusters: int = 8,
+    recover: str = "90s",
+    only: str | Sequence[str] = (),
+) -> Callable[[Test], Test]:
+    """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
+
+    @sweep("python", "operator.py", crds="config/crd")
+    def test_a_website_gets_a_page(cluster):
+        cluster.kubectl("apply", "-f", "website.yaml")
+        cluster.wait("configmap/home-page", "create")
+
+    The test gets a small cluster in which the program runs. Its assertions count, and so do the objects at the end:
+    they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them.
+    """
+
+    def decorate(test: Test) -> Test:
+        @functools.wraps(test)
+        def swept(*arguments: Any, **fixtures: Any) -> None:
+            __tracebackhide__ = True  # pytest then shows the report without this code.
+
+            def step(cluster: "FaultInjection") -> None:
+                import pytest  # Programs that import minik8s.testing for its clusters need not have it.
+
+                try:
+                    test(cluster, *arguments, **fixtures)
+                except pytest.fail.Exception as error:  # It would end the sweep, as it is no `Exception`.
+                    raise AssertionError(str(error)) from error
+
+            name = f"{inspect.getfile(test)}::{test.__qualname__}"
+            lines = [program] if program else []
+            scenario = Scenario(lines, [(name, step)], (), _paths(crds), _paths(given), engine=engine)
+            file, wanted = known_findings.file_for(scenario), [only] if isinstance(only, str) else only
+            known = known_findings.load(file)
+            result = Sweep(
+                scenario,
+                clusters,
+                recover_s=duration_s(recover),
+                only=[*map(parse, wanted)],
+                first=known,
+                report=print,
+            ).run()
+            if problem := known_findings.remember(file, result, known):
+                warnings.warn(problem, stacklevel=2)
+            if result.findings:
+                reports = [text(each, number) for number, each in enumerate(result.findings, 1)]
+                title, end = "the sweep has found disturbances that break the program", "\n".join(summary(result))
+                raise AssertionError("\n\n".join([title, *reports, end]))
+            if result.is_interrupted:
+                raise KeyboardInterrupt
+            if not result.is_complete:
+                raise AssertionError("\n".join(["the sweep is incomplete", *summary(result)]))
+
+        parameters = [*inspect.signature(test).parameters.values()]
+        swept.__signature__ = inspect.Signature(parameters[1:])  # type: ignore[attr-defined]
+        return swept
+
+    return decorate
+
+
+def _paths(given: str | Path | Sequence[str | Path]) -> list[Path]:
+    return [Path(each) for each in ([given] if isinstance(given, str | Path) else given)]

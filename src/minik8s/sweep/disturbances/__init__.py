@@ -1,0 +1,1 @@
+"""Which disturbances a sweep tries, and how each takes effect."""

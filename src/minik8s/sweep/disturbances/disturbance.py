@@ -1,0 +1,248 @@
+"""Plans the disturbances for a scenario from the writes that its programs made in undisturbed runs. Pure."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+import msgspec
+
+from minik8s.api.faults import Fault
+from minik8s.api.request_filter import RequestFilter, RequestSummary
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.observation.objects import Names, usual
+
+USER = "minik8s:sweep"
+"""The users whose certificates the programs under test have begin with this. Then follows the program's number."""
+OCCURRENCES_MAX = 3
+"""Later writes of the same kind to the same object are not disturbed."""
+
+_REVIEWS = ("tokenreviews", "subjectaccessreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
+_IGNORED = ("events", "leases", *_REVIEWS)
+SLOW_S = 1.5
+REFUSED = 10
+"""How often a request fails that is refused repeatedly. It is less if the program does not repeat it for a minute."""
+THROTTLED = 12
+"""How often a request is throttled repeatedly. Clients such as client-go return the error after 11 attempts."""
+_HELD_S = 30.0
+"""How long a response is withheld from a program that is killed meanwhile."""
+
+_WRITES = ("create", "update", "patch", "delete", "deletecollection")
+KINDS: dict[str, tuple[Fault, tuple[str, ...], str]] = {
+    "slow": (
+        Fault("slow", times=1, delay_s=SLOW_S),
+        _WRITES,
+        f"{{request}} takes {SLOW_S:g} s longer",
+    ),
+    "lost": (
+        Fault("cut-answer", times=1),
+        _WRITES,
+        "the response to {request} is lost",
+    ),
+    "killed": (
+        Fault("slow-answer", times=1, delay_s=_HELD_S),
+        _WRITES,
+        "the program is killed right after {request}",
+    ),
+    "error": (
+        Fault("error", times=1),
+        ("create", "patch", "delete", "deletecollection"),
+        "{request} fails once with the status 500",
+    ),
+    "conflict": (Fault("conflict", times=1), ("update",), "{request} fails once with a conflict (409)"),
+    "stale": (
+        Fault("slow-answer", times=1, delay_s=_HELD_S),
+        _WRITES,
+        "the program is killed right after {request}, and then sees the state before it for a while",
+    ),
+    "throttled": (
+        Fault("throttled", times=1, delay_s=1.0),
+        ("create", "update", "patch", "delete"),
+        "{request} is throttled once (429)",
+    ),
+    "failing": (
+        Fault("error", times=REFUSED),
+        _WRITES,
+        f"{{request}} fails {REFUSED} times with the status 500",
+    ),
+    "conflicting": (
+        Fault("conflict", times=REFUSED),
+        ("update",),
+        f"{{request}} fails {REFUSED} times with a conflict (409)",
+    ),
+    "throttling": (
+        Fault("throttled", times=THROTTLED, delay_s=1.0),
+        ("create", "update", "patch", "delete"),
+        f"{{request}} is throttled {THROTTLED} times (429)",
+    ),
+    "late": (
+        Fault("watch-slow", delay_s=SLOW_S),
+        ("watch",),
+        f"the events of {{request}} come {SLOW_S:g} s late",
+    ),
+    "skipped": (
+        Fault("watch-skipped", delay_s=SLOW_S),
+        ("watch",),
+        "{request} skips intermediate states",
+    ),
+    "repeated": (Fault("watch-repeated"), ("watch",), "each event of {request} comes twice"),
+    "expired": (
+        Fault("watch-expired", times=3, events=1),
+        ("watch",),
+        "{request} ends with the status 410 after an event",
+    ),
+    "restarted": (
+        Fault("slow", delay_s=SLOW_S),
+        ("watch",),
+        f"the program is restarted, and {{request}} begins {SLOW_S:g} s later than others",
+    ),
+}
+"""Kind of disturbance → (its fault, the verbs to which it applies, a clause that describes it).
+
+If several have the same effect, the first one explains it best: a slow request is not even a failure.
+"""
+_FIRST_ONLY = ("throttled", "failing", "conflicting", "throttling")
+DELAYS = ("stale", "late", "skipped")
+"""Disturbances because of which nothing may happen for `SLOW_S` after any change."""
+REFUSALS = ("failing", "conflicting", "throttling")
+"""Disturbances that refuse a request repeatedly."""
+FAILURES = ("lost", "error", "conflict", "throttled", *REFUSALS)
+"""Disturbances after which a program usually repeats the request."""
+UNANSWERED = ("lost", "killed", "stale")
+"""Disturbances after which the program does not get the response to an executed write."""
+KILLS = ("killed", "stale")
+"""Disturbances that kill the program after the write."""
+
+
+RESTARTED = "restarted"
+"""The kind of disturbance that restarts the programs when they are idle after the first step."""
+CHANGED = "changed"
+"""The kind of disturbance that changes a field of a custom resource, and then changes it back."""
+
+
+class Moment(msgspec.Struct, frozen=True):
+    """A write or watch of a program, by which it can be recognized in another run."""
+
+    verb: str
+    resource: str
+    namespace: str
+    name: str  # with `*` for generated parts
+    number: int  # of the same writes, from 1
+    is_at_start: bool = False  # before the scenario begins
+
+    def __str__(self) -> str:
+        return f"{self.verb} {self.resource}{f' {self.name}' if self.name else ''}"
+
+    @property
+    def filter(self) -> RequestFilter:
+        """Selects this write, and its repetitions."""
+        return RequestFilter((self.verb,), (self.resource,), self.namespace, self.name, f"{USER}:*", "*")
+
+
+class Disturbance(msgspec.Struct, frozen=True):
+    """One fault of the API, kill of the program, or changed field, at a certain request of a run."""
+
+    kind: str
+    moment: Moment
+    change: str = ""
+    """For the kind `changed`: a field and its value as JSON, `spec.replicas=3`."""
+
+    @property
+    def id(self) -> str:
+        """The argument of `minik8s sweep --only` that repeats the disturbance."""
+        moment = self.moment
+        if self.change:
+            return f"{CHANGED}:{moment.resource}:{moment.namespace}/{moment.name}:{self.change}"
+        place = "start/" if moment.is_at_start else ""
+        return f"{self.kind}:{place}{moment.verb}:{moment.resource}:{moment.namespace}/{moment.name}:{moment.number}"
+
+    @property
+    def distorts_watches(self) -> bool:
+        """Whether the open watches of the programs stay distorted when the fault has ended."""
+        return self.kind == "stale" or (self.moment.verb == "watch" and self.kind != RESTARTED)
+
+    @property
+    def fault(self) -> Fault:
+        """The fault of the API that causes it."""
+        meant = self.moment.filter
+        if self.kind == RESTARTED:
+            meant = msgspec.structs.replace(meant, verbs=("list", "watch"))
+        return msgspec.structs.replace(KINDS[self.kind][0], meant=meant, skip=self.moment.number - 1)
+
+
+def parse(text: str) -> Disturbance:
+    """Return the disturbance with this `id`. Raises ValueError."""
+    parts = text.split(":")
+    if parts[0] == CHANGED and len(parts) > 3 and "=" in text and "/" in parts[2]:
+        namespace, _, name = parts[2].partition("/")
+        return Disturbance(CHANGED, Moment("patch", parts[1], namespace, name, 1), text.split(":", 3)[3])
+    if len(parts) < 5 or parts[0] not in KINDS or not parts[-1].isdigit() or int(parts[-1]) < 1:
+        raise ValueError(f"{text!r} is not a disturbance such as lost:create:services:default/web:1")
+    kind, verb, resource, place, number = parts[0], parts[1], parts[2], ":".join(parts[3:-1]), int(parts[-1])
+    namespace, _, name = place.partition("/")
+    is_at_start = verb.startswith("start/")
+    found = Disturbance(kind, Moment(verb.removeprefix("start/"), resource, namespace, name, number, is_at_start))
+    try:
+        _ = found.fault  # Raises ValueError if the fault does not apply to the verb.
+    except ValueError as error:
+        raise ValueError(f"{text!r}: {error}") from None
+    return found
+
+
+def readiness(requests: Iterable[LoggedRequest]) -> frozenset[str]:
+    """Return by what programs show that they are ready: their watches, and the Leases that make them leaders."""
+    watches = {each.resource for each in requests if each.verb == "watch"}
+    leases = {f"{each.namespace}/{each.name}" for each in requests if each.resource == "leases" and each.has_changed}
+    return frozenset(watches | leases)
+
+
+def is_repeated(requests: Sequence[LoggedRequest], disturbed: RequestFilter) -> bool:
+    """Whether a program has made the disturbed write again since the last time that it failed."""
+    failed = [number for number, request in enumerate(requests) if request.fault]
+    return bool(failed) and any(map(disturbed.matches, requests[failed[-1] + 1 :]))
+
+
+def moments(requests: Iterable[LoggedRequest], names: Names, *, is_at_start: bool = False) -> Iterator[Moment]:
+    """Yield the effective writes of a run, each with its number among the requests that its filter selects.
+
+    Watches are only yielded if they start before the scenario.
+    """
+    earlier: list[RequestSummary] = []
+    for request in requests:
+        if is_at_start and request.verb == "watch" and request.resource not in _IGNORED:
+            yield Moment(request.verb, request.resource, "", "", 1, is_at_start)
+        if not request.is_write or request.resource.partition("/")[0] in _IGNORED:
+            continue
+        name = names.pattern(request.name)
+        moment = Moment(request.verb, request.resource, request.namespace, name, 0, is_at_start)
+        number = sum(map(moment.filter.matches, earlier)) + 1
+        earlier.append(request)
+        if request.has_changed and number <= OCCURRENCES_MAX:
+            yield msgspec.structs.replace(moment, number=number)
+
+
+def plan(
+    runs: Sequence[tuple[Sequence[LoggedRequest], Sequence[LoggedRequest]]], names: Names, changed: Collection[str]
+) -> list[Disturbance]:
+    """Return the disturbances for what most undisturbed runs have in common, without those that make no difference.
+
+    Each run has its requests before and during the scenario. `changed`: the resources that change during the scenario.
+    """
+    found = []
+    for at_start in (False, True):
+        found += usual([[*moments(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs])
+    found.sort(
+        key=lambda moment: moment.verb != "create"
+    )  # An object that is late or missing explains more than a patch.
+    cached = {each.resource for run in runs for requests in run for each in requests if each.may_be_stale}
+
+    def matters(kind: str, moment: Moment) -> bool:
+        if moment.verb == "watch":
+            return moment.resource in changed  # The others have no events.
+        if kind == "stale":
+            return moment.resource.partition("/")[0] in cached  # The program always reads the others anew.
+        return kind not in _FIRST_ONLY or moment.number == 1
+
+    return [
+        Disturbance(kind, msgspec.structs.replace(moment, is_at_start=False) if kind == RESTARTED else moment)
+        for kind, (_, verbs, _) in KINDS.items()
+        for moment in found
+        if moment.verb in verbs and matters(kind, moment)
+    ]

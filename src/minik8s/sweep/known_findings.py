@@ -1,0 +1,50 @@
+"""Remembers the findings of a sweep, so that the next sweep of the same scenario begins with them."""
+
+import contextlib
+import hashlib
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+from minik8s.cluster.records.cluster import default_data_directory
+from minik8s.sweep.disturbances.disturbance import Disturbance, parse
+from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.verdict.results import SweepResult
+
+_FOLDER = ".sweeps"  # No cluster can have this name.
+
+
+def file_for(scenario: Scenario) -> Path:
+    """Return the file for the findings of a scenario. Raises ClusterError if there is no home directory."""
+    paths = [str(path.absolute()) for path in (*scenario.crds, *scenario.given)]
+    text = json.dumps([[[*line] for line in scenario.programs], [name for name, _ in scenario.steps], paths])
+    return default_data_directory() / _FOLDER / f"{hashlib.sha256(text.encode()).hexdigest()[:16]}.json"
+
+
+def load(file: Path) -> list[Disturbance]:
+    """Return the disturbances in the file. A missing or damaged file has none."""
+    with contextlib.suppress(OSError, ValueError, TypeError, AttributeError):
+        return [parse(text) for text in json.loads(file.read_text())]
+    return []
+
+
+def remember(file: Path, result: SweepResult, known: Sequence[Disturbance]) -> str:
+    """Save the findings of a sweep, and the known ones of which it has not found out whether they still exist.
+
+    Returns why this has failed, if so: a full disk must not cost the report.
+    """
+    found = [each.disturbance for each in result.findings if each.disturbance]
+    try:
+        save(file, [*dict.fromkeys([*found, *(each for each in known if each not in result.judged)])])
+    except OSError as error:
+        return f"cannot remember the findings for the next sweep: {error}"
+    return ""
+
+
+def save(file: Path, found: Sequence[Disturbance]) -> None:
+    """Replace the disturbances in the file. Without any, it is deleted. Raises OSError."""
+    if found:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(json.dumps([each.id for each in found]))
+    else:
+        file.unlink(missing_ok=True)

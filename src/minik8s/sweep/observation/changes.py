@@ -1,0 +1,158 @@
+"""Follows the changes of all objects in a cluster, as its store records them, and the requests of one program."""
+
+import contextlib
+import json
+import threading
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from time import monotonic
+from typing import Any
+
+import msgspec
+
+from minik8s.cluster.calls import members
+from minik8s.cluster.calls.members import CallError
+from minik8s.cluster.calls.request_log import STARTED, LoggedRequest, logged_request
+from minik8s.cluster.processes.component_locks import audit_log
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import Cluster
+from minik8s.cluster.rewind import END, ROOT
+from minik8s.sweep.observation.objects import Document, is_compared
+
+_DELETED = 1
+_SILENCE_S = 300.0
+"""How long the store may give no sign of life: on a busy machine, it may have to wait for a CPU."""
+
+
+class StoreChange(msgspec.Struct, frozen=True):
+    """A change of an object: its key below /registry/, and its new JSON, which is empty after a deletion."""
+
+    key: str
+    value: bytes
+    is_new: bool
+    revision: int
+    at_s: float  # when it was seen
+
+
+_STORED_AS = {"minions": "nodes", "services/endpoints": "endpoints"}
+"""The keys of resources that the store keeps under another name."""
+
+
+def resource_of(key: str) -> str:
+    """Return the resource of an object by its key below /registry/."""
+    for start, resource in _STORED_AS.items():
+        if key.startswith(f"{start}/"):
+            return resource
+    first, _, rest = key.partition("/")
+    return rest.partition("/")[0] if "." in first else first  # Groups of custom resources have a dot.
+
+
+class ChangeLog:
+    """The changes of all objects since the watch began. Another thread appends them."""
+
+    def __init__(self) -> None:
+        self.changes: list[StoreChange] = []
+        self.error: CallError | None = None
+
+    def follow(self, responses: Iterator[Any]) -> None:
+        """Append changes until the watch ends. Then `error` is set: nothing would show later changes."""
+        try:
+            self._append(responses)
+            self.error = CallError("the store has ended the watch")
+        except CallError as error:
+            self.error = error
+
+    def _append(self, responses: Iterator[Any]) -> None:
+        for response in responses:
+            for event in response.events:
+                kv = event.kv
+                is_deleted = event.type == _DELETED
+                key = kv.key.removeprefix(ROOT).decode()
+                value = b"" if is_deleted else kv.value
+                self.changes.append(StoreChange(key, value, kv.version == 1, kv.mod_revision, monotonic()))
+
+
+@contextlib.contextmanager
+def store_watch(cluster: Cluster, directory: Path) -> Iterator[ChangeLog]:
+    """Follow the changes in a cluster with one store during the block."""
+    watch = ChangeLog()
+    identity = Certificates(cluster, directory / "pki").store_client()
+    with members.watch(cluster.store_urls[0], identity, ROOT, END, silence_s=_SILENCE_S) as responses:
+        next(responses)  # The store confirms the watch. All later changes are seen.
+        thread = threading.Thread(target=watch.follow, args=(responses,), daemon=True, name="minik8s-sweep-watch")
+        thread.start()
+        yield watch
+    thread.join()
+
+
+class ChangedObjects:
+    """The objects that were created, changed or deleted since the base state of a cluster."""
+
+    def __init__(self, watch: ChangeLog, base: Mapping[str, bytes]) -> None:
+        self._watch, self._base = watch, base
+        self._first = self._seen = len(watch.changes)
+        self._current: dict[str, bytes] = {}
+
+    def new(self) -> list[StoreChange]:
+        """Return the changes since the last call that matter for a comparison. Raises CallError."""
+        if self._watch.error:
+            raise self._watch.error
+        found = self._watch.changes[self._seen :]
+        self._seen += len(found)
+        compared = [change for change in found if is_compared(change.key)]
+        self._current.update((change.key, change.value) for change in compared)
+        return compared
+
+    def all(self) -> list[StoreChange]:
+        """Return all changes since the base state that matter for a comparison."""
+        return [change for change in self._watch.changes[self._first :] if is_compared(change.key)]
+
+    def resources(self) -> frozenset[str]:
+        """Return the resources of all objects that have changed since the base state."""
+        return frozenset(resource_of(change.key) for change in self._watch.changes[self._first :])
+
+    def documents(self) -> list[Document]:
+        """Return the objects as they are, and those of the base state that are gone, with a mark."""
+        found = []
+        for key, value in self._current.items():
+            if value and value != self._base.get(key):
+                found.append(msgspec.json.decode(value))
+            elif not value and key in self._base:
+                found.append(msgspec.json.decode(self._base[key]) | {"isDeleted": True})
+        return found
+
+
+class RequestLogReader:
+    """Reads the requests of users whose names begin with `user`, each of them once.
+
+    They come from the audit log of a cluster with one API server. Watches are returned when they start.
+    """
+
+    def __init__(self, cluster: Cluster, directory: Path, user: str) -> None:
+        self._path = audit_log(directory, cluster.apiserver_names[0])
+        self._user = f'"username":"{user}'.encode()
+        self._position = 0
+        self._watches: dict[str, str] = {}  # the ID of an open watch → its user
+
+    @property
+    def watching(self) -> frozenset[str]:
+        """The users who had open watches at the last call of `new`."""
+        return frozenset(self._watches.values())
+
+    def new(self) -> list[LoggedRequest]:
+        """Return the requests that were logged since the last call."""
+        with contextlib.suppress(FileNotFoundError), self._path.open("rb") as log:
+            if self._path.stat().st_size < self._position:  # The API server has begun a new file.
+                self._position = 0
+            log.seek(self._position)
+            lines = log.read()
+            lines = lines[: lines.rfind(b"\n") + 1]
+            self._position += len(lines)
+            events = [json.loads(line) for line in lines.splitlines() if self._user in line]
+            for each in events:
+                if each["verb"] == "watch" and each["stage"] == STARTED:
+                    self._watches[each["auditID"]] = each["user"]["username"]
+                else:
+                    self._watches.pop(each["auditID"], None)
+            return [logged_request(each) for each in events if (each["stage"] == STARTED) == (each["verb"] == "watch")]
+        return []

@@ -1,0 +1,237 @@
+"""Compares the results of a scenario's runs: final objects, endless writes, crashes and failed assertions. Pure.
+
+A `Baseline` is learned from several undisturbed runs. A race can spoil some of them.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import chain
+from typing import NamedTuple
+
+import msgspec
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.objects import (
+    Document,
+    Fields,
+    Names,
+    ObjectId,
+    is_compared,
+    most_common,
+    object_id,
+    state,
+    usual,
+)
+
+_KEPT_KINDS = frozenset(("Secret", "PersistentVolumeClaim", "PersistentVolume", "Namespace", "Service", "StatefulSet"))
+"""Kinds whose objects lose data or addresses if they are deleted and created again."""
+_EXITS = 2
+"""A program that ends more often than this in one run does not recover."""
+_ENDLESS_WRITES = 5
+"""From this many changes of an object after everything else has settled, its writes never end."""
+
+
+class ProgramEvent(NamedTuple):
+    """A program under test was killed, ended by itself, or was started again."""
+
+    at_s: float  # since the epoch
+    type: str  # that of its mark in a timeline. fault: killed by the disturbance; exit: ended by itself; restart
+    text: str
+
+
+@dataclass
+class RunOutcome:
+    """The result of one run of a scenario: objects after each step, requests, changes, exit codes and logs."""
+
+    phases: list[list[Document]] = field(default_factory=list)
+    """The objects at the end of each step, and at last after the deletion."""
+    requests: list[LoggedRequest] = field(default_factory=list)
+    """The requests of the programs during the scenario."""
+    start_requests: list[LoggedRequest] = field(default_factory=list)
+    """The requests of the programs before the first step."""
+    readiness: frozenset[str] = frozenset()
+    """What the programs did before the first step, see `disturbances.readiness`."""
+    hits: int = 0
+    """The number of requests that the disturbance affected."""
+    changes: list[StoreChange] = field(default_factory=list)
+    changed: frozenset[str] = frozenset()
+    """The resources of all objects that have changed."""
+    unsettled_changes: list[StoreChange] = field(default_factory=list)
+    """The last changes of a run that did not settle."""
+    ended: frozenset[int] = frozenset()
+    """The numbers of the programs that have ended with the exit code 0, as scripts do."""
+    exit_codes: list[int] = field(default_factory=list)
+    """The exit codes of programs that ended by themselves."""
+    program_events: list[ProgramEvent] = field(default_factory=list)
+    log: list[str] = field(default_factory=list)
+    failure: str = ""
+    """The message of a failed assertion of the user's test."""
+
+
+class Difference(msgspec.Struct, frozen=True):
+    """One difference between the result of a disturbed run and the results of undisturbed runs."""
+
+    kind: str  # missing, extra, created, changed, left, recreated, endless, crashed, failed
+    phase: int = 0
+    object: ObjectId = ObjectId(("", "", ""))
+    path: str = ""
+    expected: str = ""
+    actual: str = ""
+
+
+class Baseline:
+    """The usual result of the undisturbed runs of a scenario, to compare disturbed runs with.
+
+    What most runs have in common is usual. What differs from run to run, such as generated values, is ignored.
+    """
+
+    def __init__(self, runs: Sequence[RunOutcome], *, is_complete: bool = False) -> None:
+        """`is_complete`: where the runs disagree about the number of objects, expect all that any run has created.
+
+        Otherwise, such objects are ignored.
+        """
+        self._is_complete, self._phases = is_complete, max(len(run.phases) for run in runs)
+        self.names = Names([[*_all_names(run)] for run in runs], [[*chain(*run.phases)] for run in runs])
+        self.readiness = frozenset(usual([run.readiness for run in runs]))
+        self.scripts = frozenset(usual([run.ended for run in runs]))
+        """The numbers of the programs that end by themselves."""
+        self.endless_changes = sorted(usual([endless_changes(run, self.names) for run in runs]))
+        """The objects whose changes never end, even without a disturbance."""
+        self._exits = _middle([len(run.exit_codes) for run in runs])
+        recreated = [recreations(run.changes, self.names) for run in runs]
+        objects = {each for run in recreated for each in run}
+        self._recreated = Counter({each: _middle([run[each] for run in recreated]) for each in objects})
+        created = [creations(run.changes, self.names) for run in runs]
+        self._created = {each: most_common([run[each] for run in created]) for each in {*chain(*created)}}
+        self.phases: list[dict[ObjectId, Sequence[Fields]]] = []
+        self._masked: set[tuple[int, ObjectId, str]] = set()
+        self._uncounted: set[tuple[int, ObjectId]] = set()
+        self._only_counted: set[tuple[int, ObjectId]] = set()
+        for phase in range(self._phases):
+            ends = [state(run.phases[phase], self.names) for run in runs if len(run.phases) > phase]
+            self.phases.append({})
+            for each in dict.fromkeys(each for end in ends for each in end):
+                self._learn(phase, each, [end.get(each, ()) for end in ends])
+
+    def _learn(self, phase: int, each: ObjectId, ends: Sequence[Sequence[Fields]]) -> None:
+        """Learn the usual number of objects with the same pattern of their names, and their usual fields."""
+        counts = [len(alike) for alike in ends]
+        count = most_common(counts)
+        if count is None and self._is_complete:
+            count = min(counts) if phase == self._phases - 1 else max(counts)
+            self._only_counted.add((phase, each))
+        if count is None:
+            self._uncounted.add((phase, each))
+            return
+        ends = [alike for alike in ends if len(alike) == count]
+        if not count:
+            return
+        paths = {path for alike in ends for one in alike for path in one}
+        values = {
+            path: [frozenset(Counter(one.get(path) for one in alike).items()) for alike in ends] for path in paths
+        }
+        common = {path: most_common(found) for path, found in values.items()}
+        unusual = [{path for path in paths if values[path][number] != common[path]} for number in range(len(ends))]
+        best = min(range(len(ends)), key=lambda number: len(unusual[number]))
+        self.phases[phase][each] = ends[best]
+        self._masked |= {(phase, each, path) for path in unusual[best]}
+
+    def differences(self, run: RunOutcome) -> list[Difference]:
+        """Return how a run differs from the undisturbed ones, the most telling differences first."""
+        found = [Difference("failed", actual=run.failure)] if run.failure else []
+        for phase, documents in enumerate(run.phases):
+            found += self.phase_differences(phase, documents)
+        extra = recreations(run.changes, self.names) - self._recreated
+        found += [Difference("recreated", object=each) for each in extra]
+        found += [
+            Difference("endless", object=each)
+            for each in endless_changes(run, self.names)
+            if each not in self.endless_changes
+        ]
+        # A script can only react to a refused request by an exit code, once for each.
+        if len(run.exit_codes) > self._exits + _EXITS + run.hits:
+            found.append(Difference("crashed", actual=str(run.exit_codes[-1])))
+        return found + self._additional(run, found) if found else []
+
+    def _additional(self, run: RunOutcome, found: Sequence[Difference]) -> list[Difference]:
+        """Return of which objects more than usual were created. Some may be deleted at the end."""
+        counted = {each.object for each in found if each.kind != "changed"}
+        return [
+            Difference("created", min(one.phase for one in found), each, expected=str(usual_count), actual=str(count))
+            for each, count in creations(run.changes, self.names).items()
+            if each not in counted and (usual_count := self._created.get(each)) and count > usual_count
+        ]
+
+    def phase_differences(self, phase: int, documents: Sequence[Document]) -> list[Difference]:
+        """Return how the objects at the end of a step differ from those of the undisturbed runs."""
+        expected, actual = self.phases[phase], state(documents, self.names)
+        is_last = phase == len(self.phases) - 1
+        found = []
+        for each in [*expected, *(each for each in actual if each not in expected)]:
+            if (phase, each) in self._uncounted:
+                continue
+            wanted = [self._visible(phase, each, one) for one in expected.get(each, ())]
+            seen = [self._visible(phase, each, one) for one in actual.get(each, ())]
+            if len(wanted) != len(seen):
+                kind = "missing" if len(seen) < len(wanted) else "left" if is_last else "extra"
+                found.append(Difference(kind, phase, each, expected=str(len(wanted)), actual=str(len(seen))))
+                continue
+            for one in [one for one in wanted if one in seen]:
+                if one in seen:
+                    wanted.remove(one)
+                    seen.remove(one)
+            for before, after in zip(wanted, seen, strict=True):
+                found += [
+                    Difference("changed", phase, each, path, before.get(path, ""), after.get(path, ""))
+                    for path in dict.fromkeys([*before, *after])
+                    if before.get(path) != after.get(path)
+                ]
+        return found
+
+    def _visible(self, phase: int, each: ObjectId, one: Fields) -> Fields:
+        if (phase, each) in self._only_counted:
+            return {}
+        return {path: value for path, value in one.items() if (phase, each, path) not in self._masked}
+
+
+def _middle(counts: Sequence[int]) -> int:
+    return sorted(counts)[len(counts) // 2]
+
+
+def _all_names(run: RunOutcome) -> Iterator[str]:
+    yield from (document["metadata"]["name"] for phase in run.phases for document in phase)
+    yield from (change.key.rpartition("/")[2] for change in run.changes)
+    yield from (request.name for request in (*run.start_requests, *run.requests))
+
+
+def creations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]:
+    """Count how many objects were created, also those that were deleted later."""
+    return Counter(object_id(msgspec.json.decode(each.value), names) for each in changes if each.is_new and each.value)
+
+
+def recreations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]:
+    """Count how often objects with data or addresses were deleted and created again."""
+    deleted: set[str] = set()
+    found: Counter[ObjectId] = Counter()
+    for change in changes:
+        if not change.value:
+            deleted.add(change.key)
+        elif change.is_new and change.key in deleted:
+            document: Document = msgspec.json.decode(change.value)
+            if document.get("kind") in _KEPT_KINDS:
+                found[object_id(document, names)] += 1
+    return found
+
+
+def endless_changes(run: RunOutcome, names: Names) -> list[ObjectId]:
+    """Return the objects whose writes did not end."""
+    contents: dict[str, list[Fields]] = {}
+    ids: dict[str, ObjectId] = {}
+    for change in run.unsettled_changes:
+        if change.value and is_compared(change.key):
+            document: Document = msgspec.json.decode(change.value)
+            contents.setdefault(change.key, []).append(names.fields(document))
+            ids[change.key] = object_id(document, names)
+    return [ids[key] for key, alike in contents.items() if len(alike) >= _ENDLESS_WRITES]

@@ -1,0 +1,1 @@
+"""Presents the result of a sweep."""

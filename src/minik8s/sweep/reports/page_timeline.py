@@ -1,0 +1,53 @@
+"""Completes the timeline of a disturbed run with what happened to the program under test. Pure."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from minik8s.sweep.disturbances.disturbance import CHANGED, KILLS, USER, Disturbance
+from minik8s.sweep.observation.outcomes import ProgramEvent
+from minik8s.sweep.verdict.findings import cause
+from minik8s.timeline.document import Mark, Timeline
+
+PROGRAM = "program"
+"""The component of the marks about the program under test."""
+
+
+def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]) -> Timeline:
+    """Return the timeline of a run with marks for the ends and starts of the program, and the disturbance once.
+
+    The times of `events` are those of the cluster's clock.
+    """
+    marks = [Mark(at_ms=each.at_s * 1000, type=each.type, component=PROGRAM, text=each.text) for each in events]
+    requests = list(timeline.requests)
+    hit = next((index for index, each in enumerate(requests) if each.fault and each.user.startswith(USER)), None)
+    is_shown = hit is not None
+    killed = next((index for index, each in enumerate(marks) if each.type == "fault"), None)
+    if disturbance and disturbance.kind in KILLS and killed is not None:
+        is_shown = True
+        if hit is not None:
+            # The response was only delayed so that the program could be killed before it.
+            at_ms = max(marks[killed].at_ms, _visible_ms(timeline, hit))
+            marks[killed] = replace(marks[killed], at_ms=at_ms, object=requests[hit].object)
+            marks[killed + 1 :] = [replace(each, at_ms=max(each.at_ms, at_ms)) for each in marks[killed + 1 :]]
+            requests[hit] = replace(requests[hit], fault="")
+    for mark in timeline.marks:
+        if not disturbance or not _is_injection(mark, disturbance):
+            marks.append(mark)
+        elif not is_shown:  # Watches are not among the requests.
+            marks.append(replace(mark, text=cause(disturbance).replace("`", "")))
+    return replace(timeline, requests=requests, marks=sorted(marks, key=lambda mark: mark.at_ms))
+
+
+def _is_injection(mark: Mark, disturbance: Disturbance) -> bool:
+    """Whether a mark says that the fault of the disturbance was injected."""
+    if disturbance.kind == CHANGED or mark.type != "fault":
+        return False
+    return mark.text.partition(";")[0] == f"injected the API fault {disturbance.fault.kind}"
+
+
+def _visible_ms(timeline: Timeline, number: int) -> float:
+    """Return when a request had ended and its change was visible."""
+    request = timeline.requests[number]
+    changed = [each.at_ms for each in timeline.changes if each.request == number]
+    return max([request.at_ms + request.duration_ms, *changed])

@@ -1,0 +1,1 @@
+"""Runs a scenario with at most one disturbance, in several clusters at the same time."""

@@ -1,0 +1,119 @@
+"""Runs scenarios in several clusters at the same time, each with its own thread."""
+
+import queue
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from contextlib import ExitStack, contextmanager, suppress
+from itertools import count
+from typing import TypeVar
+
+from minik8s.sweep.runs.sweep_cluster import SweepCluster
+
+T = TypeVar("T")
+_Entry = tuple[Future[object], Callable[[SweepCluster], object]]
+_ATTEMPTS = 3
+"""How often a task is tried, each time in a new cluster."""
+_FAILURES_MAX = 10
+"""After this many failed tasks in a row, the others fail at once: this machine cannot run the clusters."""
+
+
+class _ReplaceableCluster:
+    """The cluster of one thread. It starts when it is needed, also after the one before has failed."""
+
+    def __init__(self, make: Callable[[], SweepCluster]) -> None:
+        self._make = make
+        self._entered = ExitStack()
+        self._cluster: SweepCluster | None = None
+
+    def get(self) -> SweepCluster:
+        """Return the cluster. Raises any error of its start."""
+        if self._cluster is None:
+            self._cluster = self._entered.enter_context(self._make())
+        return self._cluster
+
+    def delete(self) -> None:
+        """Delete the cluster. If that fails, `exit_guard` deletes what is left."""
+        self._cluster = None
+        with suppress(Exception):
+            self._entered.close()
+
+
+class ClusterPool:
+    """Threads with a test cluster each, which run scenarios from a common queue."""
+
+    def __init__(self, make: Callable[[], SweepCluster], cancelled: threading.Event) -> None:
+        self._make, self._cancelled = make, cancelled
+        self._numbers = count()
+        self._tasks: queue.PriorityQueue[tuple[int, int, _Entry | None]] = queue.PriorityQueue()
+        self._failures: list[Exception] = []  # of the last tasks, if none has succeeded since
+
+    def submit(self, task: "Callable[[SweepCluster], T]", *, is_urgent: bool = False) -> "Future[T]":
+        """Run a task with the next cluster that is free. Urgent tasks come first."""
+        future: Future[T] = Future()
+        self._put(0 if is_urgent else 1, (future, task))  # type: ignore[arg-type]
+        return future
+
+    def work(self) -> None:
+        """Run tasks until the queue ends, all in the same cluster as long as none fails."""
+        cluster = _ReplaceableCluster(self._make)
+        try:
+            while entry := self._tasks.get()[2]:
+                if entry[0].set_running_or_notify_cancel():
+                    self._execute(*entry, cluster)
+        finally:
+            cluster.delete()
+
+    def _execute(
+        self, future: "Future[object]", task: Callable[[SweepCluster], object], cluster: _ReplaceableCluster
+    ) -> None:
+        """Run a task. If it fails, repeat it in a new cluster: a busy machine or a dead process can be the reason."""
+        failures = self._failures[-_FAILURES_MAX:]
+        attempts = _ATTEMPTS if len(failures) < _FAILURES_MAX else 0
+        for _ in range(attempts):
+            try:
+                result = task(cluster.get())
+            except Exception as error:
+                failures.append(error)
+                cluster.delete()
+                if self._cancelled.is_set():
+                    break
+            except BaseException as error:  # A test ends itself in this way, for example to be skipped.
+                future.set_exception(error)
+                return
+            else:
+                self._failures.clear()
+                future.set_result(result)
+                return
+        if attempts:
+            self._failures.append(failures[-1])
+        future.set_exception(failures[-1])
+
+    def end(self, threads: int) -> None:
+        """Let the threads end after the tasks that they have begun."""
+        waiting = []
+        while not self._tasks.empty():
+            waiting.append(self._tasks.get()[2])
+        for entry in filter(None, waiting):
+            entry[0].cancel()
+        for _ in range(threads):
+            self._put(2, None)
+
+    def _put(self, priority: int, entry: _Entry | None) -> None:
+        self._tasks.put((priority, next(self._numbers), entry))
+
+
+@contextmanager
+def cluster_pool(make: Callable[[], SweepCluster], size: int, cancelled: threading.Event) -> Iterator[ClusterPool]:
+    """Yield a pool of `size` clusters. At the end, set `cancelled`, and wait until all of them are deleted."""
+    pool = ClusterPool(make, cancelled)
+    threads = [threading.Thread(target=pool.work, name=f"minik8s-sweep-{number}") for number in range(size)]
+    for thread in threads:
+        thread.start()
+    try:
+        yield pool
+    finally:
+        cancelled.set()
+        pool.end(size)
+        for thread in threads:
+            thread.join()

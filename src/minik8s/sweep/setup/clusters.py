@@ -1,0 +1,58 @@
+"""Starts the clusters of a sweep, all of them with the same objects."""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from functools import partial
+from http.client import HTTPException
+
+from minik8s.cluster.calls.members import CallError
+from minik8s.cluster.records.cluster import ClusterError
+from minik8s.sweep.setup.scenario import Scenario, in_namespace
+from minik8s.testing.cluster import Cluster
+from minik8s.testing.fault_injection import FaultInjection, Fork
+from minik8s.testing.snapshots import ClusterSnapshot
+
+NewCluster = Callable[[], AbstractContextManager[FaultInjection]]
+_ATTEMPTS = 3
+_FAILED_CALLS = (CallError, ClusterError, HTTPException, OSError)
+"""What can happen on a busy machine. Errors of kubectl are not among them: a manifest is usually wrong."""
+
+
+@contextmanager
+def clusters_for(scenario: Scenario) -> Iterator[NewCluster]:
+    """Yield a function that starts a cluster with the CRDs and given manifests of a scenario.
+
+    With simulated pods, the clusters are forks of one snapshot, which start at once and share memory.
+    """
+    if scenario.engine != "fake":
+        yield partial(_prepared, scenario)
+        return
+    with ExitStack() as stack:
+        for attempts_left in reversed(range(_ATTEMPTS)):
+            try:
+                snapshot = stack.enter_context(_snapshot(scenario))
+                break
+            except _FAILED_CALLS:
+                if not attempts_left:
+                    raise
+        yield snapshot.fork
+
+
+@contextmanager
+def _snapshot(scenario: Scenario) -> Iterator[ClusterSnapshot[Fork]]:
+    with ExitStack() as stack:
+        with _prepared(scenario) as cluster:
+            saved = stack.enter_context(cluster.snapshot().saved())
+        # The cluster has ended. The snapshot can reuse its supervisor, which has imported all modules.
+        yield stack.enter_context(saved)
+
+
+@contextmanager
+def _prepared(scenario: Scenario) -> Iterator[Cluster]:
+    flags = scenario.extra_config
+    with Cluster(stores=1, apiservers=1, nodes=1, engine=scenario.engine, extra_config=flags) as cluster:
+        for path in scenario.crds:
+            cluster.install_crds(path)
+        for path in scenario.given:
+            cluster.kubectl("apply", *in_namespace(scenario.namespace), "-f", path)
+        yield cluster

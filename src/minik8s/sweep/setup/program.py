@@ -1,0 +1,180 @@
+"""Starts, kills and stops the programs under test."""
+
+import contextlib
+import os
+import signal
+import subprocess
+from collections import deque
+from collections.abc import Mapping, Sequence
+from math import inf
+from pathlib import Path
+from time import monotonic, time
+
+from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_disk, with_descendants
+from minik8s.sweep.observation.outcomes import ProgramEvent
+
+_STOP_S = 3.0
+_LOG_BYTES = 20_000
+_RESTART_S, _RESTART_MAX_S = 0.25, 5.0
+_CPU_SAMPLES = 4
+_BUSY = 0.4
+"""Programs that use more of a CPU during `_CPU_SAMPLES` calls of `Programs.is_busy` are busy."""
+
+
+class SweptProgram:
+    """A program under test: one command line, which can be started again after it was killed.
+
+    Its processes form a group of their own, so that a signal reaches all of them.
+    """
+
+    def __init__(self, command: Sequence[str], environment: Mapping[str, str], log: Path, user: str = "") -> None:
+        """Prepare a program. `user` is its name in the requests to the cluster."""
+        self.user = user
+        self._command, self._environment, self._log = [*command], dict(environment), log
+        self._process: subprocess.Popen[bytes] | None = None
+        self.exit_codes: list[int] = []  # of the ends that nobody asked for
+
+    def start(self) -> None:
+        """Start the program. Raises OSError if there is no such program."""
+        with self._log.open("ab") as log:
+            self._process = subprocess.Popen(
+                self._command,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def kill(self) -> None:
+        """Kill the program with all of its processes (SIGKILL)."""
+        self._signal(signal.SIGKILL)
+        if self._process:
+            self._process.wait()
+        self._process = None
+
+    def stop(self) -> None:
+        """Ask the program to end, and kill it if it does not."""
+        if self._process:
+            self._signal(signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(_STOP_S)
+        self.kill()
+
+    def has_ended(self) -> bool:
+        """Whether the program has ended by itself since the last call. Its exit code is then in `exit_codes`."""
+        if self._process is None or self._process.poll() is None:
+            return False
+        self.exit_codes.append(self._process.returncode)
+        self.kill()  # Processes of its group may still run.
+        return True
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the program was started, and was neither killed nor has ended."""
+        return self._process is not None and self._process.poll() is None
+
+    def processes(self) -> list[int]:
+        """Return the process of the program and all its descendants."""
+        return with_descendants([self._process.pid] if self._process else [])
+
+    def end_of_log(self, lines: int = 40) -> list[str]:
+        """Return the last lines that the program has printed."""
+        with contextlib.suppress(FileNotFoundError), self._log.open("rb") as log:
+            log.seek(max(0, self._log.stat().st_size - _LOG_BYTES))
+            return log.read().decode(errors="replace").splitlines()[-lines:]
+        return []
+
+    def _signal(self, number: int) -> None:
+        if self._process:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self._process.pid, number)
+
+
+class Programs:
+    """The programs of a scenario. Those that fail are started again, as a Deployment or a Job would do."""
+
+    def __init__(self, programs: Sequence[SweptProgram]) -> None:
+        self.programs = programs
+        self._due: dict[int, float] = {}  # program → when to start it again
+        self._cpu_samples: deque[tuple[float, CpuTimes]] = deque(maxlen=_CPU_SAMPLES + 1)  # with the time of each
+        self.exit_codes: list[int] = []
+        self.events: list[ProgramEvent] = []
+
+    @property
+    def are_running(self) -> bool:
+        """Whether all programs are running."""
+        return all(program.is_running for program in self.programs)
+
+    @property
+    def ended(self) -> frozenset[int]:
+        """The numbers of the programs that have ended with the exit code 0, as scripts do."""
+        return frozenset(
+            number for number, program in enumerate(self.programs) if number not in self._due and not program.is_running
+        )
+
+    def start(self) -> None:
+        """Start all programs. Those that still run are stopped before."""
+        self.stop()
+        self._due.clear()
+        self._cpu_samples.clear()
+        for program in self.programs:
+            program.start()
+
+    def stop(self) -> None:
+        """Stop all programs."""
+        for program in self.programs:
+            program.stop()
+
+    def restart_killed(self, user: str) -> None:
+        """Kill the program of this user (SIGKILL), and start it again."""
+        for program in self.programs:
+            if program.user == user:
+                program.kill()
+                self.events.append(ProgramEvent(time(), "fault", "the program was killed"))
+                program.start()
+                self.events.append(ProgramEvent(time(), "restart", "the program was started again"))
+                self._cpu_samples.clear()
+
+    def restart_failed(self) -> None:
+        """Start programs again that have failed, each time after a longer pause."""
+        for number, program in enumerate(self.programs):
+            if program.has_ended() and program.exit_codes[-1]:  # A script ends with 0 when it is complete.
+                self.exit_codes += program.exit_codes[-1:]
+                text = f"the program ended with the exit code {program.exit_codes[-1]}"
+                self.events.append(ProgramEvent(time(), "exit", text))
+                self._due[number] = monotonic() + min(_RESTART_S * 2 ** len(self.exit_codes), _RESTART_MAX_S)
+            if monotonic() >= self._due.get(number, inf):
+                del self._due[number]
+                program.start()
+                self.events.append(ProgramEvent(time(), "restart", "the program was started again"))
+
+    def is_busy(self) -> bool:
+        """Whether a program will start again, or used a CPU during the last calls of this method."""
+        return self._uses_cpu() or bool(self._due)
+
+    def end_of_log(self) -> list[str]:
+        """Return the last lines that the programs have printed."""
+        return [line for program in self.programs for line in program.end_of_log()]
+
+    def _uses_cpu(self) -> bool:
+        """Whether the programs were busy during the last calls: they used a CPU, or wait for a disk."""
+        processes = [process for program in self.programs for process in program.processes()]
+        now = cpu_times(processes)
+        self._cpu_samples.append((monotonic(), now))
+        if len(self._cpu_samples) <= _CPU_SAMPLES:
+            return True  # They have just started.
+        (since_s, before), (until_s, _) = self._cpu_samples[0], self._cpu_samples[-1]
+        used = 0.0
+        for thread_id, (used_s, waited_s) in now.items():
+            had_used_s, had_waited_s = before.get(thread_id, (0.0, 0.0))
+            used += utilization(used_s - had_used_s, waited_s - had_waited_s, until_s - since_s)
+        return used > _BUSY or wait_for_disk(processes)
+
+
+def utilization(used_s: float, waited_s: float, passed_s: float) -> float:
+    """Return which share of the time a thread would use a CPU if it never had to wait for one. Pure.
+
+    On a busy machine, a program that runs now and then waits for a CPU each time, and yet is idle.
+    """
+    return used_s / max(passed_s - waited_s, used_s, 1e-9)

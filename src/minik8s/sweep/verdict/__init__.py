@@ -1,0 +1,1 @@
+"""Decides from the outcomes of runs what is a finding. Pure."""

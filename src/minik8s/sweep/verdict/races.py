@@ -1,0 +1,67 @@
+"""Finds races of the programs: results that occur only in some of the undisturbed runs of a scenario. Pure.
+
+A run on a busy machine can end too early, and then looks like a race. So a race only counts if it occurs again in runs
+that wait for the programs to recover.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
+from minik8s.sweep.verdict.findings import Finding, is_number, main_difference
+from minik8s.sweep.verdict.trials import Effect, effect_key
+
+_PREVENTED_MIN = 5
+"""From this many disturbances that create a missing object, the undisturbed runs are the ones with a problem."""
+
+
+def undisturbed_race(found: Finding, usual_run: RunOutcome, disturbances: int) -> Finding | None:
+    """Return the race that undisturbed runs usually lose, if at least half of the disturbances prevent it.
+
+    `found` says that an object exists only if there is a disturbance. `usual_run` is an undisturbed run without it.
+    `disturbances`: how many took effect.
+    """
+    main, prevented = main_difference(found.differences), 1 + len(found.alike)
+    is_missing = main.kind == "extra" and main.expected == "0"
+    if not is_missing or prevented < _PREVENTED_MIN or prevented * 2 < disturbances:
+        return None
+    requests = [each for each in (*usual_run.start_requests, *usual_run.requests) if each.is_write]
+    runs, differences = found.undisturbed_runs, reverse(found.differences)
+    seen = runs - found.undisturbed_seen
+    return Finding(None, differences, requests, seen, runs, prevented=prevented, outcome=usual_run)
+
+
+def reverse(differences: Sequence[Difference]) -> list[Difference]:
+    """Return how the other result differs from this one. Differences that only one of them can have are left out."""
+    kinds = {"extra": "missing", "missing": "extra", "changed": "changed"}
+    return [
+        replace(each, kind=kinds[each.kind], expected=each.actual, actual=each.expected)
+        for each in differences
+        if each.kind in kinds
+    ]
+
+
+def main_effect(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
+    """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
+    differences = [each for each in baseline.differences(run) if not is_number(each)]
+    return (effect_key(main_difference(differences)), differences) if differences else None
+
+
+def races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequence[RunOutcome]) -> list[Finding]:
+    """Return the races that occurred in `runs`, and again in patient `repetitions`.
+
+    `baseline` is the complete result of the runs, see `Baseline`.
+    """
+    suspicious = {found[0] for run in runs if (found := main_effect(baseline, run))}
+    seen: dict[Effect, list[tuple[list[Difference], RunOutcome]]] = defaultdict(list)
+    for run in repetitions:
+        if (found := main_effect(baseline, run)) and found[0] in suspicious:
+            seen[found[0]].append((found[1], run))
+    findings = []
+    for alike in seen.values():
+        differences, outcome = alike[0]
+        requests = [each for each in (*outcome.start_requests, *outcome.requests) if each.is_write]
+        findings.append(Finding(None, differences, requests, len(alike), len(repetitions), outcome=outcome))
+    return findings

@@ -1,0 +1,183 @@
+"""Decides which disturbed runs to repeat, and which disturbances are the cause of a result. Pure.
+
+A result counts as caused by a disturbance if it would hardly occur as often without it.
+"""
+
+from collections import Counter
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field
+from math import comb
+
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
+from minik8s.sweep.verdict.findings import main_difference, rank
+
+_CHANCE_MAX = 0.01
+"""A cause is accepted if its repetitions would show the result by chance with less than this probability."""
+_REPETITIONS_MAX = 10
+
+Effect = Hashable
+
+
+def effect_key(difference: Difference) -> Effect:
+    """Return what is equal if two runs show the same problem."""
+    if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
+        return "additional", difference.object
+    actual = difference.actual if difference.kind == "changed" else ""
+    return difference.kind, difference.phase, difference.object, difference.path, actual
+
+
+def probability(seen: int, runs: int, chance: float) -> float:
+    """Return how probable it is that at least `seen` of some runs show a result that each shows with this chance."""
+    return sum(comb(runs, n) * chance**n * (1 - chance) ** (runs - n) for n in range(seen, runs + 1))
+
+
+@dataclass
+class Trial:
+    """A disturbed run that ended differently from undisturbed ones, and its repetitions with the same disturbance."""
+
+    disturbance: Disturbance
+    effect: Effect
+    differences: list[Difference]
+    outcome: RunOutcome
+    runs: int = 0
+    seen: int = 0
+    """How many of the repetitions have ended in the same way."""
+    waiting: int = 0
+    """How many repetitions have no result yet."""
+    error: str = ""
+    """Why a repetition could not be made."""
+
+
+@dataclass
+class _Group:
+    """All disturbances that had the same effect in their first run."""
+
+    by_chance: int
+    """How many undisturbed runs have shown the effect."""
+    trials: list[Trial] = field(default_factory=list)
+    current: Trial | None = None
+    cause: Trial | None = None
+    unconfirmed: list[Trial] = field(default_factory=list)
+    failed: list[Trial] = field(default_factory=list)
+    """Those whose repetitions could not be made."""
+
+
+class Trials:
+    """The disturbances that had an effect, with the results of their repetitions."""
+
+    def __init__(self, baseline: Baseline, undisturbed: Sequence[RunOutcome], order: Sequence[Disturbance]) -> None:
+        """`order`: the disturbances that explain a result best come first."""
+        self._baseline, self._undisturbed = baseline, len(undisturbed)
+        self._order = {each: number for number, each in enumerate(order)}
+        self._missing = {*order}  # disturbances without a first run
+        self._groups: dict[Effect, _Group] = {}
+        self._by_chance = Counter(
+            effect for run in undisturbed for effect in {effect_key(each) for each in baseline.differences(run)}
+        )
+
+    def add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> list[Difference]:
+        """Add the first run with a disturbance, and return how it differs from undisturbed runs."""
+        self._missing.discard(disturbance)
+        differences = self._baseline.differences(outcome) if outcome.hits else []
+        if differences:
+            effect = effect_key(main_difference(differences))
+            group = self._groups.setdefault(effect, _Group(self._by_chance[effect]))
+            group.trials.append(Trial(disturbance, effect, differences, outcome))
+        return differences
+
+    def leave_out(self, disturbance: Disturbance) -> None:
+        """Do not wait for the first run with a disturbance: it could not be made."""
+        self._missing.discard(disturbance)
+
+    def add_failure(self, trial: Trial, error: str) -> bool:
+        """Add a repetition that could not be made. Returns whether the others have confirmed the disturbance."""
+        trial.waiting -= 1
+        trial.error = error
+        return self._judge(trial)
+
+    def add_repetition(self, trial: Trial, outcome: RunOutcome) -> bool:
+        """Add a repetition. Returns whether it has confirmed the disturbance as a cause."""
+        trial.waiting -= 1
+        trial.runs += 1
+        differences = self._baseline.differences(outcome) if outcome.hits else []
+        if trial.effect in map(effect_key, differences):
+            trial.seen += 1
+            best = main_difference(differences)
+            if effect_key(best) == trial.effect and rank(best) <= rank(main_difference(trial.differences)):
+                trial.differences, trial.outcome = differences, outcome
+        return self._judge(trial)
+
+    def _judge(self, trial: Trial) -> bool:
+        """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
+        group = self._groups[trial.effect]
+        if trial.waiting or group.current is not trial:
+            return False
+        failed = trial.runs - trial.seen
+        if self._is_cause(group, trial.seen, trial.runs):
+            group.cause, group.current = trial, None
+        elif trial.error:
+            group.failed.append(trial)
+            group.current = None
+        elif failed * 3 > trial.runs or trial.runs >= _REPETITIONS_MAX:
+            group.unconfirmed.append(trial)
+            group.current = None
+        return group.cause is trial
+
+    def next_repetitions(self) -> list[tuple[Trial, int]]:
+        """Return which runs to repeat now, and how often."""
+        found = []
+        earliest = min(map(self._order.__getitem__, self._missing), default=len(self._order))
+        for group in self._groups.values():
+            if group.cause or (group.current and group.current.waiting):
+                continue
+            if group.current is None:
+                first = min(group.trials, key=lambda trial: self._order[trial.disturbance], default=None)
+                if first is None or self._order[first.disturbance] > earliest:
+                    continue  # A disturbance that explains it better may have the same effect.
+                group.current = first
+                group.trials.remove(group.current)
+            trial = group.current
+            count = 1
+            # A result that also occurs by chance is rarely caused by the first disturbance that shows it.
+            if trial.runs or not (group.by_chance or group.unconfirmed):
+                while trial.runs + count < _REPETITIONS_MAX and not self._is_cause(
+                    group, trial.seen + count, trial.runs + count
+                ):
+                    count += 1
+            trial.waiting = count
+            found.append((trial, count))
+        return found
+
+    @property
+    def causes(self) -> list[tuple[Trial, list[Disturbance], int]]:
+        """The confirmed causes, each with other disturbances of the same effect, and its number of undisturbed runs."""
+        confirmed = [(group.cause, group) for group in self._groups.values() if group.cause]
+        return [
+            (cause, [each.disturbance for each in (*group.failed, *group.trials)], group.by_chance)
+            for cause, group in sorted(confirmed, key=lambda each: self._order[each[0].disturbance])
+        ]
+
+    @property
+    def unconfirmed(self) -> list[Disturbance]:
+        """The disturbances whose effect did not occur again."""
+        return [
+            trial.disturbance
+            for group in self._groups.values()
+            if not group.cause
+            for trial in (*group.unconfirmed, *group.trials)
+        ]
+
+    @property
+    def failed(self) -> list[Trial]:
+        """The trials that could not be repeated, so that it is not known whether the disturbance is a cause."""
+        return [trial for group in self._groups.values() if not group.cause for trial in group.failed]
+
+    def _chance(self, group: _Group) -> float:
+        """Estimate how often the result occurs without its cause."""
+        seen = group.by_chance + sum(1 + trial.seen for trial in group.unconfirmed)
+        runs = self._undisturbed + sum(1 + trial.runs for trial in group.unconfirmed)
+        return (seen + 0.5) / (runs + 1)
+
+    def _is_cause(self, group: _Group, seen: int, runs: int) -> bool:
+        return probability(seen, runs, self._chance(group)) < _CHANCE_MAX

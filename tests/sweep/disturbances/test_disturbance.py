@@ -1,0 +1,113 @@
+"""Which disturbances a sweep tries."""
+
+import pytest
+from msgspec.structs import replace
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.disturbances.disturbance import USER, is_repeated, parse, plan
+from minik8s.sweep.observation.objects import Names
+
+
+def request(verb: str, resource: str, name: str = "", *, has_changed: bool = True) -> LoggedRequest:
+    return LoggedRequest(verb, resource, "default", name, f"{USER}:0", "python", code=200, has_changed=has_changed)
+
+
+START = [
+    LoggedRequest("list", "pods", user=f"{USER}:0", may_be_stale=True),
+    LoggedRequest("watch", "nodes", user=f"{USER}:0"),
+]
+
+
+def planned(*runs: list[LoggedRequest]) -> list[str]:
+    names = Names([[each.name for each in run] for run in runs])
+    return [each.id for each in plan([(START, run) for run in runs], names, ["pods"])]
+
+
+def test_each_effective_write_is_disturbed() -> None:
+    runs = [
+        [request("list", "pods"), request("create", "pods", f"web-{n}"), request("update", "pods/status", "a")]
+        for n in "12"
+    ]
+    assert planned(*runs) == [
+        "slow:create:pods:default/web-*:1",
+        "slow:update:pods/status:default/a:1",
+        "lost:create:pods:default/web-*:1",
+        "lost:update:pods/status:default/a:1",
+        "killed:create:pods:default/web-*:1",
+        "killed:update:pods/status:default/a:1",
+        "error:create:pods:default/web-*:1",
+        "conflict:update:pods/status:default/a:1",
+        "stale:create:pods:default/web-*:1",
+        "stale:update:pods/status:default/a:1",
+        "throttled:create:pods:default/web-*:1",
+        "throttled:update:pods/status:default/a:1",
+        "failing:create:pods:default/web-*:1",
+        "failing:update:pods/status:default/a:1",
+        "conflicting:update:pods/status:default/a:1",
+        "throttling:create:pods:default/web-*:1",
+        "throttling:update:pods/status:default/a:1",
+    ]
+
+
+def test_writes_that_make_no_difference_are_left_out() -> None:
+    idle = request("patch", "pods", "a", has_changed=False)
+    assert planned([idle, request("create", "events", "b"), request("update", "leases", "c")]) == []
+    assert planned([request("patch", "pods", "a")], []) == []
+
+
+def test_only_watches_with_events_and_only_cached_reads_are_disturbed() -> None:
+    start = [LoggedRequest("watch", resource, user=f"{USER}:0") for resource in ("pods", "nodes")]
+    found = plan([(start, [request("create", "pods", "a")])] * 2, Names([["a"]] * 2), ["pods"])
+    assert {each.moment.resource for each in found} == {"pods"}
+    assert {each.kind for each in found if each.moment.verb == "watch"} == {
+        "late",
+        "skipped",
+        "repeated",
+        "expired",
+        "restarted",
+    }
+    assert "stale" not in {each.kind for each in found}
+
+
+def test_slow_creations_come_first_as_they_explain_most() -> None:
+    run = [request("patch", "pods", "a"), request("create", "services", "b")]
+    assert planned(run, run)[:2] == ["slow:create:services:default/b:1", "slow:patch:pods:default/a:1"]
+
+
+def test_later_writes_are_counted_as_the_api_server_counts_them() -> None:
+    idle, writes = request("patch", "pods", "a", has_changed=False), [request("patch", "pods", "a")] * 4
+    assert [each for each in planned([idle, *writes]) if each.startswith("lost")] == [
+        "lost:patch:pods:default/a:2",
+        "lost:patch:pods:default/a:3",
+    ]
+
+
+def test_a_program_has_reacted_when_it_repeats_a_failed_write() -> None:
+    disturbed = parse("lost:create:pods:default/a:1").moment.filter
+    failed, other = replace(request("create", "pods", "a"), fault="cut-answer"), request("create", "pods", "b")
+    assert not is_repeated([request("create", "pods", "a")], disturbed)  # The failure is not in the log yet.
+    assert not is_repeated([request("create", "pods", "a"), failed, other], disturbed)
+    assert is_repeated([failed, other, request("create", "pods", "a")], disturbed)
+    assert not is_repeated([failed, request("create", "pods", "a"), failed], disturbed)
+
+
+def test_programs_with_distorted_watches_do_not_serve_for_another_run() -> None:
+    write, watch = "create:configmaps:default/:1", "watch:configmaps:/:1"
+    distorting = [f"late:start/{watch}", f"repeated:start/{watch}", f"stale:{write}"]
+    assert all(parse(text).distorts_watches for text in distorting)
+    assert not any(parse(text).distorts_watches for text in (f"lost:{write}", f"killed:{write}", f"restarted:{watch}"))
+
+
+def test_a_disturbance_can_be_given_by_its_id() -> None:
+    for text in ("lost:create:services:default/web:1", "killed:start/create:customresourcedefinitions:/a.b:2"):
+        assert parse(text).id == text
+    changed = parse("changed:websites.example.com:default/home:spec.replicas=3")
+    assert (changed.id, changed.change) == (
+        "changed:websites.example.com:default/home:spec.replicas=3",
+        "spec.replicas=3",
+    )
+    assert parse("slow:create:services:default/web:3").fault.skip == 2
+    assert parse("restarted:watch:pods:/:1").fault.meant.verbs == ("list", "watch")
+    for wrong in ("lost:create", "gone:create:services:default/web:1", "lost:mend:services:default/web:1"):
+        with pytest.raises(ValueError, match=wrong.split(":")[0]):
+            parse(wrong)

@@ -1,0 +1,97 @@
+"""Which differences between the ends of runs count."""
+
+import json
+from itertools import count
+from typing import Any
+
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.objects import ObjectId
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.findings import effect
+
+
+def thing(name: str, kind: str = "ConfigMap", **data: Any) -> dict[str, Any]:
+    return {"kind": kind, "metadata": {"name": name, "namespace": "default"}, "data": data}
+
+
+def run(*documents: dict[str, Any], left: tuple[dict[str, Any], ...] = ()) -> RunOutcome:
+    return RunOutcome(phases=[[*documents], [*left]])
+
+
+def said(baseline: Baseline, outcome: RunOutcome) -> list[tuple[str, str, str, str]]:
+    return [(each.kind, str(each.object), each.path, each.actual) for each in baseline.differences(outcome)]
+
+
+def test_only_what_undisturbed_runs_have_in_common_is_compared() -> None:
+    baseline = Baseline([run(thing("a", key="x", time=n), thing(f"b-{n}")) for n in (1, 2)])
+    assert said(baseline, run(thing("a", key="x", time=3), thing("b-3"))) == []
+    assert said(baseline, run(thing("a", key="y"), thing("b-3"))) == [("changed", "ConfigMap a", "data.key", '"y"')]
+    assert said(baseline, run(thing("a", key="x"))) == [("missing", "ConfigMap b-*", "", "0")]
+    assert said(baseline, run(thing("a", key="x"), thing("b-3"), thing("b-4"))) == [("extra", "ConfigMap b-*", "", "2")]
+
+
+def test_objects_that_the_deletion_leaves_are_found() -> None:
+    baseline = Baseline([run(thing("a"))] * 2)
+    assert said(baseline, run(thing("a"), left=(thing("a"),))) == [("left", "ConfigMap a", "", "1")]
+
+
+def test_a_rare_result_does_not_hide_the_usual_one() -> None:
+    good, spoiled = [run(thing("a", phase=phase, token=n)) for n, phase in enumerate(("Running", "Pending"))]
+    baseline = Baseline([good, spoiled, good, run(thing("a", phase="Running", token=3)), good])
+    assert said(baseline, good) == []
+    assert said(baseline, spoiled) == [("changed", "ConfigMap a", "data.phase", '"Pending"')]
+
+
+def test_a_rare_object_is_unusual_and_a_frequent_one_does_not_count() -> None:
+    baseline = Baseline([run(thing("a")), run(thing("a")), run(thing("a"), thing("b"))])
+    assert said(baseline, run(thing("a"), thing("b"))) == [("extra", "ConfigMap *", "", "1")]
+    baseline = Baseline([run(thing("a")), run(thing("a"), thing("b"))])
+    assert said(baseline, run(thing("a"))) == said(baseline, run(thing("a"), thing("b"))) == []
+
+
+def change(kind: str, *, is_new: bool = False, **data: int) -> StoreChange:
+    return StoreChange("any/a", json.dumps(thing("a", kind, **data)).encode(), is_new, 1, 0.0)
+
+
+def test_a_secret_that_is_deleted_and_created_again_is_found() -> None:
+    gone = StoreChange("any/a", b"", is_new=False, revision=1, at_s=0.0)
+    baseline = Baseline([run()] * 2)
+    for kind, found in (("Secret", 1), ("Pod", 0)):
+        outcome = run()
+        outcome.changes = [change(kind, is_new=True), gone, change(kind, is_new=True)]
+        assert [each.kind for each in baseline.differences(outcome)] == ["recreated"] * found
+
+
+def test_an_additional_object_explains_a_number_although_it_is_deleted() -> None:
+    suffixes = count(100)  # of generated names
+
+    def pod(number: int) -> StoreChange:
+        document = json.dumps(thing(f"job-{next(suffixes)}", "Pod")).encode()
+        return StoreChange(f"pods/{number}", document, is_new=True, revision=number, at_s=0.0)
+
+    def job(pods: int) -> RunOutcome:
+        outcome = run(thing("job", succeeded=pods))
+        outcome.changes = [pod(number) for number in range(pods)]
+        return outcome
+
+    baseline = Baseline([job(3)] * 3)
+    differences = baseline.differences(job(4))
+    assert {each.kind for each in differences} == {"changed", "created"}
+    assert effect(differences) == "4 Pod job-* are created instead of 3"
+    assert baseline.differences(job(3)) == []
+
+
+def test_changes_that_never_end_are_found() -> None:
+    outcome = run()
+    outcome.unsettled_changes = [change("Service", n=n % 2) for n in range(6)]
+    (found,) = Baseline([run()] * 2).differences(outcome)
+    assert (found.kind, found.object) == ("endless", ObjectId(("Service", "default", "*")))
+
+
+def test_a_script_may_end_once_for_each_refused_request() -> None:
+    baseline = Baseline([run()] * 3)
+    refused, crashing = run(), run()
+    refused.hits, refused.exit_codes = 10, [1] * 10
+    crashing.hits, crashing.exit_codes = 1, [1] * 4
+    assert said(baseline, refused) == []
+    assert [each.kind for each in baseline.differences(crashing)] == ["crashed"]

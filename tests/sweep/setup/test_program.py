@@ -1,0 +1,70 @@
+"""The programs under test: what is recorded of their ends and starts."""
+
+import sys
+from functools import partial
+from pathlib import Path
+
+from minik8s.sweep.setup.program import Programs, SweptProgram, utilization
+from tests.waiting import wait_until
+
+
+def restarted(programs: Programs) -> Programs:
+    """Start failed programs again if that is due."""
+    programs.restart_failed()
+    return programs
+
+
+def has_ended(programs: Programs) -> bool:
+    return bool(restarted(programs).ended) or bool(programs.events)
+
+
+def test_a_kill_and_the_start_after_it_are_recorded(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", "import time; time.sleep(600)"]
+    programs = Programs([SweptProgram(command, {}, tmp_path / "log", user) for user in ("one", "two")])
+    programs.start()
+    try:
+        programs.restart_killed("two")
+        assert [event.type for event in programs.events] == ["fault", "restart"]
+        assert programs.are_running
+    finally:
+        programs.stop()
+
+
+def test_a_new_start_stops_those_that_still_run(tmp_path: Path) -> None:
+    commands = ["import time; time.sleep(600)", ""]
+    programs = Programs([SweptProgram([sys.executable, "-c", each], {}, tmp_path / "log") for each in commands])
+    programs.start()
+    try:
+        (first,) = programs.programs[0].processes()
+        wait_until(lambda: not programs.are_running)
+        programs.start()
+        assert not Path(f"/proc/{first}").exists()
+    finally:
+        programs.stop()
+
+
+def test_a_failed_program_is_recorded_with_its_exit_code(tmp_path: Path) -> None:
+    programs = Programs([SweptProgram([sys.executable, "-c", "raise SystemExit(3)"], {}, tmp_path / "log")])
+    programs.start()
+    try:
+        wait_until(lambda: len(restarted(programs).events) > 1)
+        assert programs.events[0].text == "the program ended with the exit code 3"
+        assert programs.events[1].type == "restart"
+    finally:
+        programs.stop()
+
+
+def test_only_a_script_that_succeeds_has_ended(tmp_path: Path) -> None:
+    for code in (0, 3):
+        programs = Programs([SweptProgram([sys.executable, "-c", f"raise SystemExit({code})"], {}, tmp_path / "log")])
+        programs.start()
+        assert not programs.ended
+        wait_until(partial(has_ended, programs))
+        assert programs.ended == ({0} if code == 0 else set())
+        programs.stop()
+
+
+def test_a_program_that_waits_for_a_cpu_now_and_then_is_idle() -> None:
+    assert utilization(used_s=0.01, waited_s=0.4, passed_s=0.6) < 0.1
+    assert utilization(used_s=0.06, waited_s=0.54, passed_s=0.6) > 0.9
+    assert utilization(used_s=0.0, waited_s=0.0, passed_s=0.0) == 0

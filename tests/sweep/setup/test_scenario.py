@@ -1,0 +1,23 @@
+"""Which objects a sweep deletes at the end of a scenario."""
+
+import pytest
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.setup.scenario import has_created
+
+
+@pytest.mark.parametrize(
+    ("verb", "resource", "code", "expected"),
+    [
+        ("create", "deployments", 201, True),
+        ("create", "deployments", 499, True),  # The program was killed before it got the response.
+        ("patch", "deployments", 201, True),
+        ("patch", "deployments", 200, False),
+        ("patch", "deployments/scale", 200, False),
+        ("create", "pods/eviction", 201, False),
+        ("delete", "deployments", 200, False),
+    ],
+)
+def test_only_created_objects_are_deleted(verb: str, resource: str, code: int, expected: bool) -> None:
+    request = LoggedRequest(verb, resource, "default", "web", code=code, has_changed=True)
+    assert has_created(request) is expected

@@ -1,0 +1,26 @@
+"""A test as a sweep."""
+
+import inspect
+from pathlib import Path
+
+from minik8s.sweep import known_findings
+from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.testing import sweep
+
+
+def test_a_sweep_leaves_the_other_fixtures_of_a_test() -> None:
+    @sweep("python", "operator.py")
+    def test_it(cluster: object, tmp_path: Path) -> None: ...
+
+    assert [*inspect.signature(test_it).parameters] == ["tmp_path"]
+
+
+def test_findings_are_remembered_until_there_are_none(tmp_path: Path) -> None:
+    file, lost = tmp_path / "sweeps/a.json", parse("lost:create:services:default/web:1")
+    assert known_findings.load(file) == []
+    known_findings.save(file, [lost])
+    assert known_findings.load(file) == [lost]
+    known_findings.save(file, [])
+    assert not file.exists()
+    file.write_text("damaged")
+    assert known_findings.load(file) == []

@@ -1,0 +1,111 @@
+"""Each example of docs/examples/sweep shows one class of bugs, and its corrected version has none."""
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.runs.run import RunTimeouts
+from minik8s.sweep.setup.clusters import NewCluster, clusters_for
+from minik8s.sweep.setup.scenario import Scenario, manifests
+from minik8s.sweep.sweep import Sweep, SweepResult
+from minik8s.testing.exit_guard import kill_at_exit
+from tests.thorough import IS_THOROUGH
+
+pytestmark = pytest.mark.slow
+
+ANY = ("slow:create:configmaps:default/:1",)
+"""A disturbance for scenarios in which none is needed."""
+TIMEOUTS = RunTimeouts(settle_s=1.0, recover_s=2.0)
+EXAMPLES = Path(__file__).parents[2] / "docs/examples/sweep"
+CLASSES = {
+    "duplicate": (
+        "lost:create:configmaps:default/:1",
+        "If the response to `create configmaps` is lost, there are 2 ConfigMap home-* instead of 1.",
+    ),
+    "elected": (
+        "killed:patch:websites/status:default/home:1",
+        "If the program is killed right after `patch websites/status home`, no ConfigMap home-page is ever created.",
+    ),
+    "left_behind": (
+        "error:delete:configmaps:default/home-page:1",
+        "If `delete configmaps home-page` fails once with the status 500, ConfigMap home-page is left after the "
+        "deletion.",
+    ),
+    "missed": (
+        "killed:patch:websites/status:default/home:2",
+        "If the program is killed right after the second `patch websites/status home`, no ConfigMap home-page is ever "
+        "created.",
+    ),
+    "no_way_back": (
+        "changed:websites.example.com:default/home:spec.public=true",
+        "If `spec.public=true` is set in websites.example.com home, and then changed back, Service home exists, which "
+        "is not there otherwise.",
+    ),
+    "race": (
+        "slow:patch:websites/status:default/home:1",
+        'If `patch websites/status home` takes 1.5 s longer, `status.phase` of Website home stays "Publishing" instead '
+        'of "Ready".',
+    ),
+    "replaced": (
+        "error:patch:secrets:default/home:1",
+        "If `patch secrets home` fails once with the status 500, Secret home is deleted and created again.",
+    ),
+    "stale": (
+        "stale:create:configmaps:default/:1",
+        "If the program is killed right after `create configmaps`, and then sees the state before it for a while, "
+        "there are 2 ConfigMap home-* instead of 1.",
+    ),
+    "unfinished": (
+        "killed:patch:websites/status:default/home:1",
+        "If the program is killed right after `patch websites/status home`, no ConfigMap home-page is ever created.",
+    ),
+}
+"""Example → the disturbance that breaks it, and how a sweep explains this."""
+
+
+INSTANCES = {"elected": 2}
+
+
+def scenario(name: str, version: str) -> Scenario:
+    program = [sys.executable, str(EXAMPLES / f"{name}.py"), version]
+    return Scenario(
+        [program] * INSTANCES.get(name, 1), *manifests([EXAMPLES / "website.yaml"]), [EXAMPLES / "website.crd.yaml"]
+    )
+
+
+@pytest.fixture(scope="module")
+def new_cluster() -> Iterator[NewCluster]:
+    with clusters_for(scenario("duplicate", "fixed")) as start:
+        yield start
+
+
+def swept(
+    new_cluster: NewCluster, name: str, version: str, *only: str, timeouts: RunTimeouts = TIMEOUTS
+) -> SweepResult:
+    sweep = Sweep(scenario(name, version), 5, timeouts, recover_s=2.0, only=[*map(parse, only)])
+    with kill_at_exit() as mark:
+        return sweep.run_in(new_cluster, mark)
+
+
+@pytest.mark.parametrize("name", CLASSES if IS_THOROUGH else ["duplicate", "elected", "stale"])
+def test_the_broken_version_is_found_and_the_corrected_one_is_not(new_cluster: NewCluster, name: str) -> None:
+    disturbance, sentence = CLASSES[name]
+    assert [found.sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [sentence]
+    assert not swept(new_cluster, name, "fixed", disturbance).findings
+
+
+def test_endless_writes_are_found_without_a_disturbance(new_cluster: NewCluster) -> None:
+    # The pauses between the writes of a busy operator must not count as the end.
+    patient = RunTimeouts(settle_s=5.0, endless_s=5.0)
+    (found,) = swept(new_cluster, "endless", "broken", *ANY, timeouts=patient).findings
+    assert found.sentence == "Without any disturbance, the changes of Website home never end."
+
+
+@pytest.mark.parametrize("name", [*CLASSES, "endless"] if IS_THOROUGH else ["race"])
+def test_a_corrected_version_has_no_findings(new_cluster: NewCluster, name: str) -> None:
+    result = swept(new_cluster, name, "fixed")
+    assert result.disturbances
+    assert not result.findings

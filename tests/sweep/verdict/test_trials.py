@@ -1,0 +1,85 @@
+"""Which disturbed runs are repeated, and what counts as a cause."""
+
+from minik8s.sweep.disturbances.disturbance import Disturbance, parse
+from minik8s.sweep.observation.objects import ObjectId
+from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
+from minik8s.sweep.verdict.trials import Trials, effect_key, probability
+
+SLOW, LOST, KILLED = [parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost", "killed")]
+
+
+def run(phase: str = "Running") -> RunOutcome:
+    web = {"kind": "Website", "metadata": {"name": "web"}, "status": {"phase": phase}}
+    return RunOutcome(phases=[[web], []], hits=1)
+
+
+def trials(*undisturbed: str) -> Trials:
+    runs = [*map(run, undisturbed)]
+    return Trials(Baseline(runs), runs, [SLOW, LOST, KILLED])
+
+
+def repeat(tried: Trials, phase: str = "Pending") -> list[tuple[Disturbance, int]]:
+    """Make all repetitions that are needed now, and return them."""
+    wanted = tried.next_repetitions()
+    for trial, count in wanted:
+        for _ in range(count):
+            tried.add_repetition(trial, run(phase))
+    return [(trial.disturbance, count) for trial, count in wanted]
+
+
+def test_a_result_that_occurs_again_has_a_cause() -> None:
+    tried = trials(*["Running"] * 5)
+    assert not tried.add_first_run(LOST, run())
+    assert tried.add_first_run(SLOW, run("Pending"))
+    assert repeat(tried) == [(SLOW, 2)]
+    assert repeat(tried) == []
+    tried.add_first_run(KILLED, run("Pending"))
+    assert repeat(tried) == []
+    ((cause, alike, by_chance),) = tried.causes
+    assert (cause.disturbance, alike, by_chance, tried.unconfirmed) == (SLOW, [KILLED], 0, [])
+
+
+def test_a_result_that_also_occurs_undisturbed_needs_more_repetitions() -> None:
+    tried = trials(*["Running"] * 9, "Pending")
+    tried.add_first_run(SLOW, run("Pending"))
+    assert repeat(tried) == [(SLOW, 1)]
+    assert repeat(tried) == [(SLOW, 2)]
+    ((cause, _, by_chance),) = tried.causes
+    assert (cause.seen, cause.runs, by_chance) == (3, 3, 1)
+
+
+def test_a_random_result_does_not_hide_its_cause() -> None:
+    tried = trials(*["Running"] * 9, "Pending")
+    for each in (LOST, KILLED, SLOW):
+        tried.add_first_run(each, run("Pending"))
+    assert repeat(tried, "Running") == [(SLOW, 1)]
+    while repeated := repeat(tried):
+        assert {each for each, _ in repeated} == {LOST}
+    ((cause, alike, _),) = tried.causes
+    assert (cause.disturbance, alike) == (LOST, [KILLED])
+
+
+def test_the_disturbance_that_explains_a_result_best_is_repeated() -> None:
+    tried = trials(*["Running"] * 5)
+    tried.add_first_run(LOST, run("Pending"))
+    assert repeat(tried) == []
+    tried.add_first_run(SLOW, run("Pending"))
+    assert repeat(tried) == [(SLOW, 2)]
+
+
+def test_what_never_occurs_again_has_no_cause() -> None:
+    tried = trials(*["Running"] * 5)
+    tried.add_first_run(SLOW, run("Pending"))
+    repeat(tried, "Running")
+    assert (repeat(tried), tried.causes, tried.unconfirmed) == ([], [], [SLOW])
+
+
+def test_an_additional_object_is_the_same_effect_whether_it_is_deleted_or_not() -> None:
+    pod = ObjectId(("Pod", "default", "job-*"))
+    left, deleted = (Difference(kind, 0, pod, expected="3", actual="4") for kind in ("extra", "created"))
+    assert effect_key(left) == effect_key(deleted)
+
+
+def test_the_probability_of_a_chance_result() -> None:
+    assert round(probability(0, 3, 0.1), 9) == 1
+    assert round(probability(2, 3, 0.5), 9) == 0.5
