@@ -4,6 +4,7 @@ import asyncio
 import json
 from typing import Any
 
+from minik8s.api.redaction import Redactor
 from minik8s.cluster.calls.request_log import LoggedRequest
 from minik8s.timeline.document import Change, Mark, ObjectIdentity, Timeline
 from minik8s.ui.live_timeline import LiveTimeline
@@ -31,7 +32,7 @@ def _parts(live: LiveTimeline, after: int, count: int) -> list[dict[str, Any]]:
 
 def test_a_change_waits_for_its_request_but_not_for_long() -> None:
     time = _Time()
-    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, has_requests=True)
+    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
     live.add_object(OBJECT)
     live.add_change(Change(at_ms=1000, revision=5, object=0, type="create", value={}), None)
     live.add_change(Change(at_ms=1000, revision=6, object=0, type="delete"), None)
@@ -49,7 +50,7 @@ def test_a_change_waits_for_its_request_but_not_for_long() -> None:
 
 
 def test_a_fault_that_ends_replaces_itself() -> None:
-    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), has_requests=False)
+    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_mark(Mark(at_ms=1, type="fault", component="store-0", text="paused"))
     live.add_mark(Mark(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
     position, document = live.document()
@@ -57,7 +58,7 @@ def test_a_fault_that_ends_replaces_itself() -> None:
 
 
 def test_a_page_that_has_missed_parts_is_told_so_by_the_end_of_the_stream() -> None:
-    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), has_requests=False)
+    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
 
     async def read(after: int) -> list[tuple[int, bytes]]:
         return [part async for part in live.parts(after)]

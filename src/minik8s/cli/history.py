@@ -11,8 +11,10 @@ import click
 import msgspec
 
 from minik8s.api.duration import duration_s
+from minik8s.api.redaction import Redactor
 from minik8s.cli.options.values import errors_as_messages
 from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cluster.calls.api import ApiClient
 from minik8s.cluster.calls.members import CallError, watch
 from minik8s.cluster.calls.request_log import logged_until_now
 from minik8s.cluster.calls.revisions import version_of
@@ -29,6 +31,7 @@ from minik8s.timeline.build import Records
 from minik8s.timeline.collect import read
 from minik8s.timeline.field_changes import field_changes
 from minik8s.timeline.object_versions import ListedVersion, as_it_was, key_of, only, versions_of, with_revision
+from minik8s.timeline.secrets import listed_secrets, new_redactor, read_secrets
 from minik8s.timeline.times import milliseconds
 
 _HEADER = "REVISION\tTIME\tUSER\tPROGRAM\tREQUEST\tCHANGED"
@@ -65,6 +68,12 @@ _LOGGED_S = 0.1  # The audit log has a request shortly after the store has its r
     help="Print whole objects in this format: each version, or the one of --at.  [default: a table; with --at, yaml]",
 )
 @click.option(
+    "--show-secrets",
+    is_flag=True,
+    help="Also print values of Secrets that were copied into the object.  [default: hide them; only --at and --output "
+    "of the Secret itself print its values]",
+)
+@click.option(
     "--kubeconfig",
     default="",
     metavar="FILE",
@@ -86,6 +95,7 @@ def command(
     at: str | None,
     follow: bool,
     output: str | None,
+    show_secrets: bool,
     kubeconfig: str,
     context: str,
     name: str | None,
@@ -113,18 +123,26 @@ def command(
             if not is_running(directory):
                 raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
             kubectl = _kubectl(cluster, kubeconfig, context, namespace)
-            records = _records(kubectl, read(cluster, directory), words)
-            if at:
-                click.echo(_as_text([_at(records, at)], output or "yaml"), nl=False)
-            elif output:
-                existing = (each for each in versions_of(records) if each.after)
-                click.echo(_as_text(existing, output), nl=False)
-            else:
-                widths: list[int] = []
-                click.echo(align("\n".join([_HEADER, *map(row, versions_of(records))]), remembered=widths))
-                if follow:
-                    for version in _new_versions(cluster, directory, records):
-                        click.echo(align(row(version), remembered=widths))
+            everything = read(cluster, directory)
+            records, redactor = _records(kubectl, everything, words), new_redactor()
+            if not show_secrets:
+                redactor.add(read_secrets(cluster, directory, everything.versions))
+            if at or output:
+                versions = [_at(records, at)] if at else [each for each in versions_of(records) if each.after]
+                is_complete = show_secrets or any(each.identity.kind == "Secret" for each in versions)
+                shown = versions if is_complete else [_redacted(each, redactor) for each in versions]
+                click.echo(_as_text(shown, output or "yaml"), nl=False)
+                if shown != versions:
+                    click.echo("Warning: values of Secrets are hidden; --show-secrets prints them", err=True)
+                return
+            widths: list[int] = []
+            rows = [row(_redacted(each, redactor)) for each in versions_of(records)]
+            click.echo(align("\n".join([_HEADER, *rows]), remembered=widths))
+            if follow:
+                api = ApiClient(cluster.api_url, Certificates(cluster, directory / "pki").admin())
+                for version in _new_versions(cluster, directory, records):
+                    redactor.add([] if show_secrets else listed_secrets(api))
+                    click.echo(align(row(_redacted(version, redactor)), remembered=widths))
     except CommandError as error:
         click.echo(error.message(), err=True)
         sys.exit(error.code)
@@ -170,6 +188,10 @@ def _check_permission(kubectl: CommandContext, resource: DiscoveredResource, nam
     if not kubectl.rest.call("POST", _REVIEWS, review)["status"]["allowed"]:
         place = f' in the namespace "{namespace}"' if namespace else ""
         raise CommandError(f'you may not get {resource.plural} "{name}"{place}, so you cannot see its history')
+
+
+def _redacted(version: ListedVersion, redactor: Redactor) -> ListedVersion:
+    return version._replace(before=redactor.document(version.before), after=redactor.document(version.after))
 
 
 def row(version: ListedVersion) -> str:

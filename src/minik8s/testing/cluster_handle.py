@@ -151,8 +151,13 @@ class ClusterHandle:
             rewind.put_back(self.record, self._certificates, before)
 
     def describe(self, namespace: str) -> str:
-        """Return what may explain a failure in a namespace: events, unready pods, and the end of their logs."""
-        return describe(self._api, namespace)
+        """Return what may explain a failure in a namespace: events, unready pods, and the end of their logs.
+
+        The values of Secrets are hidden.
+        """
+        from minik8s.timeline.secrets import redactor_of  # loads much that only failed tests need
+
+        return redactor_of(self.record, self.directory).text(describe(self._api, namespace))
 
     def _until_account(self, namespace: str) -> None:
         """Wait for the ServiceAccount `default` of a new namespace: pods are rejected until it exists."""

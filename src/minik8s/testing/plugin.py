@@ -13,10 +13,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
 
 _USED: "pytest.StashKey[tuple[FaultInjection, str]]" = pytest.StashKey()
+_REDACTOR: "pytest.StashKey[Redactor]" = pytest.StashKey()
 _STARTED_S: "pytest.StashKey[float]" = pytest.StashKey()
 _SHARED: "pytest.StashKey[tuple[ExitStack, str]]" = pytest.StashKey()
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
@@ -52,6 +54,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="DIR",
         help="Write an HTML page for each failed test that used the fixture minik8s. It shows what happened in the "
         "cluster during the test.",
+    )
+    group.addoption(
+        "--minik8s-show-secrets",
+        action="store_true",
+        help="Do not hide the values of the cluster's Secrets in the traceback and captured output of a failed test.",
     )
     group.addoption("--minik8s-share", action="store_true", help="Start one cluster for all workers of pytest-xdist.")
 
@@ -116,15 +123,32 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
-    """Add the events, pods and logs of the test's namespace to the report of a failed test, and write its page."""
+    """Add the events, pods and logs of the test's namespace to the report of a failed test, write its page, and hide
+    the values of Secrets."""
     outcome = yield
     report = outcome.get_result()  # type: ignore[attr-defined]
     if call.when == "call" and report.failed and _USED in item.stash:
         cluster, namespace = item.stash[_USED]
         report.sections.append((f"minik8s namespace {namespace}", cluster.describe(namespace)))
-    directory = item.config.getoption("--minik8s-report")
-    if directory and call.excinfo and report.failed and (used := getattr(item, "funcargs", {}).get("minik8s")):
+    used = (getattr(item, "funcargs", None) or {}).get("minik8s")
+    if not used:
+        return
+    if report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
         report.sections.append(("minik8s report", _write_page(directory, item, call.excinfo.exconly(), used)))
+    if not item.config.getoption("--minik8s-show-secrets"):
+        _hide_secrets(item, report, used)
+
+
+def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
+    """Hide them in the report of a failure, and in that of the teardown, from which JUnit files take the output."""
+    from minik8s.testing.report import redact_in_place
+    from minik8s.timeline.secrets import redactor_of
+
+    if report.failed and _REDACTOR not in item.stash:
+        item.stash[_REDACTOR] = redactor_of(cluster.record, cluster.directory)
+    if redactor := item.stash.get(_REDACTOR, None):
+        report.longrepr = redact_in_place(report.longrepr, redactor)
+        report.sections = [(title, redactor.text(text)) for title, text in report.sections]
 
 
 def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultInjection") -> str:

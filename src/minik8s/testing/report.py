@@ -1,9 +1,11 @@
 """The diagnostics of a namespace for a failed test: its last events, pods that are not ready, the end of their logs."""
 
+import dataclasses
 import http.client
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.redaction import Redactor
 from minik8s.cluster.calls.api import ApiClient
 
 _EVENTS_MAX = 10
@@ -26,6 +28,19 @@ def describe(api: ApiClient, namespace: str) -> str:
     except (OSError, http.client.HTTPException) as error:
         return f"the cluster does not respond: {error or type(error).__name__}"
     return "\n".join(lines) or f"no events, and all {len(pods)} pods are ready or succeeded"
+
+
+def redact_in_place(failure: Any, redactor: Redactor) -> Any:
+    """Hide the values of Secrets in pytest's description of a failure, a text or a tree of dataclasses. Returns it."""
+    if isinstance(failure, str):
+        return redactor.text(failure)
+    if isinstance(failure, list | tuple):
+        return type(failure)(redact_in_place(each, redactor) for each in failure)
+    if dataclasses.is_dataclass(failure):
+        for field in dataclasses.fields(failure):
+            if field.name != "style":
+                object.__setattr__(failure, field.name, redact_in_place(getattr(failure, field.name), redactor))
+    return failure
 
 
 def is_well(pod: Document) -> bool:

@@ -1,8 +1,6 @@
 """Reads what is known about the run of a cluster on this machine, for its timeline."""
 
-import secrets
 from collections.abc import Iterator
-from functools import partial
 from math import inf
 from pathlib import Path
 
@@ -18,10 +16,10 @@ from minik8s.timeline.component_logs import ComponentHistory, history_of, lines_
 from minik8s.timeline.document import Mark, Timeline
 from minik8s.timeline.faults import cluster_time_ms, in_cluster_time, marks_of
 from minik8s.timeline.members import member_state
-from minik8s.timeline.secrets import without_values
+from minik8s.timeline.redacted import redacted
+from minik8s.timeline.secrets import new_redactor, read_secrets
 
 _MILLISECONDS = 1000.0
-_SALT_BYTES = 16
 _FIRST_VERSIONS = 100
 _MEMBER_TIMEOUT_S = 1.0
 
@@ -31,9 +29,9 @@ def collect(
 ) -> Timeline:
     """Return the timeline of a running cluster from a time of this machine on, or as far as it goes back.
 
-    The values of Secrets are hidden. If the store does not respond, the timeline shows no objects. Raises ClusterError.
+    The values of Secrets and their copies are hidden, also in `title` and `summary`. If the store does not respond, the
+    timeline shows no objects. Raises ClusterError.
     """
-    hide = partial(without_values, salt=secrets.token_bytes(_SALT_BYTES))
     since_ms = since_ms and cluster_time_ms(since_ms, fault_log.read(directory))
     try:
         records = read(cluster, directory, since_ms)
@@ -43,7 +41,9 @@ def collect(
         text = f"the store does not respond, so its objects are missing: {error}"
         components.marks.append(Mark(at_ms=now_ms, type="note", text=text))
         records = Records(cluster=cluster.name, versions=(), components=components, now_ms=now_ms)
-    return timeline(records, hide, title=title, summary=summary, since_ms=since_ms)
+    redactor = new_redactor()
+    redactor.add(read_secrets(cluster, directory, records.versions))
+    return redacted(timeline(records, redactor.secret, title=title, summary=summary, since_ms=since_ms), redactor)
 
 
 def read(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> Records:

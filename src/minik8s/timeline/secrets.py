@@ -1,29 +1,70 @@
-"""Hides the values of Secrets in a timeline, which people share as a file. Pure."""
+"""Finds the Secrets that a cluster has or had, so that a `Redactor` can hide their values and all copies of them."""
 
-import base64
-from hashlib import blake2b
+import contextlib
+import http.client
+import secrets
+from collections.abc import Iterable, Iterator
+from functools import cache
+from pathlib import Path
 from typing import Any
 
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_DIGEST_BYTES = 4
+from minik8s.api.redaction import Redactor
+from minik8s.cluster.calls.api import ApiClient
+from minik8s.cluster.calls.members import CallError
+from minik8s.cluster.calls.revisions import ObjectVersion, read_revisions
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import Cluster
+from minik8s.timeline.objects import decoded
+
+_SALT_BYTES = 16
 
 
-def without_values(secret: dict[str, Any], salt: bytes) -> dict[str, Any]:
-    """Return a Secret with the size of each value in its place, and a mark that shows whether the value has changed.
+def new_redactor() -> Redactor:
+    """Return a redactor that knows no Secrets. All redactors of a process give a value the same digest."""
+    return Redactor(_salt())
 
-    The mark depends on a random `salt`, so that nobody can guess the value with it.
+
+def redactor_of(cluster: Cluster, directory: Path) -> Redactor:
+    """Return a redactor that knows the Secrets that a running cluster has or had. Does not raise."""
+    redactor = new_redactor()
+    redactor.add(read_secrets(cluster, directory))
+    return redactor
+
+
+def read_secrets(
+    cluster: Cluster, directory: Path, versions: Iterable[ObjectVersion] | None = None
+) -> list[dict[str, Any]]:
+    """Return all versions of Secrets that a running cluster still has, also of deleted ones. Does not raise.
+
+    Give the `versions` of the store if you have read them. Of encrypted Secrets, only the newest version is known.
     """
-    data = {name: _description(value, salt) for name, value in (secret.get("data") or {}).items()}
-    metadata = dict(secret.get("metadata") or {})
-    if _LAST_APPLIED in (annotations := metadata.get("annotations") or {}):  # It contains the values, too.
-        metadata["annotations"] = {name: text for name, text in annotations.items() if name != _LAST_APPLIED}
-    return secret | {"metadata": metadata} | ({"data": data} if data else {})
+    certificates = Certificates(cluster, directory / "pki")
+    if versions is None:
+        try:
+            versions = read_revisions(cluster.store_urls, certificates.store_client()).versions
+        except (CallError, OSError):
+            return listed_secrets(ApiClient(cluster.api_url, certificates.admin()))
+    stored = [version for version in versions if version.key.startswith("secrets/") and version.value]
+    found = list(_readable(stored))
+    if len(found) < len(stored):
+        found += listed_secrets(ApiClient(cluster.api_url, certificates.admin()))
+    return found
 
 
-def _description(value: Any, salt: bytes) -> str:
+def listed_secrets(api: ApiClient) -> list[dict[str, Any]]:
+    """Return the Secrets that exist; none if the API does not respond."""
     try:
-        content = base64.b64decode(value)
-    except (ValueError, TypeError):
-        content = str(value).encode()
-    mark = blake2b(content, digest_size=_DIGEST_BYTES, key=salt).hexdigest()
-    return f"hidden: {len(content)} bytes, {mark}"
+        return [item | {"kind": "Secret"} for item in api.get("/api/v1/secrets")["items"]]
+    except (OSError, http.client.HTTPException):
+        return []
+
+
+def _readable(versions: Iterable[ObjectVersion]) -> Iterator[dict[str, Any]]:
+    for version in versions:
+        with contextlib.suppress(ValueError):
+            yield decoded(version) or {}
+
+
+@cache
+def _salt() -> bytes:
+    return secrets.token_bytes(_SALT_BYTES)

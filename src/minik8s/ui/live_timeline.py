@@ -11,9 +11,11 @@ from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.redaction import Redactor
 from minik8s.cluster.calls.request_log import LoggedRequest
 from minik8s.timeline.document import ApiRequest, Change, ComponentState, Mark, MemberState, ObjectIdentity, Timeline
 from minik8s.timeline.document import encode as encode_timeline
+from minik8s.timeline.redacted import redacted
 from minik8s.timeline.requests import ChangeAuthor, joined
 
 _WAIT_FOR_REQUEST_MS = 400.0
@@ -50,9 +52,9 @@ class _Pending(NamedTuple):
 class LiveTimeline:
     """A timeline that grows. Followers call the `add` methods, and `flush` passes on what can be shown."""
 
-    def __init__(self, past: Timeline, now_ms: Callable[[], float], *, has_requests: bool) -> None:
-        """With `has_requests`, changes wait for their requests."""
-        self._timeline, self._now_ms = past, now_ms
+    def __init__(self, past: Timeline, now_ms: Callable[[], float], redactor: Redactor, *, has_requests: bool) -> None:
+        """Pages get nothing that `redactor` knows by then. With `has_requests`, changes wait for their requests."""
+        self._timeline, self._now_ms, self._redactor = past, now_ms, redactor
         self._wait_ms = _WAIT_FOR_REQUEST_MS if has_requests else 0.0
         self._changes: list[_Pending] = []
         self._requests: list[tuple[LoggedRequest, float]] = []
@@ -115,7 +117,7 @@ class LiveTimeline:
             return
         self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms)
         self._part = TimelinePart(end_ms=now_ms)
-        self._publish(msgspec.json.encode(part))
+        self._publish(msgspec.json.encode(redacted(part, self._redactor)))
 
     def _publish(self, part: bytes) -> None:
         self._position += 1
@@ -154,7 +156,7 @@ class LiveTimeline:
 
     def document(self) -> tuple[int, bytes]:
         """Return the whole timeline, and its position: the number of the last part in it."""
-        return self._position, encode_timeline(self._timeline)
+        return self._position, encode_timeline(redacted(self._timeline, self._redactor))
 
     async def parts(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
         """Yield all parts after a position, with their own. Ends when some of them are not available any more."""

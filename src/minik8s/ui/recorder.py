@@ -1,7 +1,6 @@
 """Records a running cluster for the page: its recent past, and then what happens."""
 
 import asyncio
-import secrets
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +13,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.timeline.build import timeline as build
 from minik8s.timeline.collect import read
 from minik8s.timeline.document import Timeline
-from minik8s.timeline.secrets import without_values
+from minik8s.timeline.secrets import new_redactor, read_secrets
 from minik8s.ui.component_follower import ComponentFollower
 from minik8s.ui.live_objects import LiveObjects
 from minik8s.ui.live_timeline import LiveTimeline
@@ -27,7 +26,6 @@ log = get_logger(__name__)
 
 _PAST_MS = 300_000.0
 _FLUSH_EVERY_S = 0.1
-_SALT_BYTES = 16
 _RETRY_S = 0.5
 
 
@@ -45,7 +43,7 @@ class Recorder:
         """`namespace` is that of the user's context. With `local`, the timeline also has components and requests."""
         self.cluster_name = name
         self._api, self._namespace, self._local = api, namespace, local
-        self._hide = partial(without_values, salt=secrets.token_bytes(_SALT_BYTES))
+        self.redactor = new_redactor()
         self._now_ms = partial(_now_ms, local.directory if local else None)
         self._current: asyncio.Future[LiveTimeline] = asyncio.get_running_loop().create_future()
 
@@ -64,8 +62,8 @@ class Recorder:
         scopes = await self._scopes()
         requests = RequestFollower(*self._local) if self._local and self._local.cluster.logs_requests else None
         past = visible(await self._past(), scopes)
-        live = LiveTimeline(past, self._now_ms, has_requests=requests is not None)
-        objects = LiveObjects(past, self._hide)
+        live = LiveTimeline(past, self._now_ms, self.redactor, has_requests=requests is not None)
+        objects = LiveObjects(past, self.redactor.secret)
         followers = [ObjectFollower(self._api, scopes, self._namespace, objects, live, self._now_ms).run()]
         if requests:
             followers.append(requests.run(live, scopes))
@@ -96,7 +94,8 @@ class Recorder:
             try:
                 since_ms = start_ms - _PAST_MS
                 records = await asyncio.to_thread(read, *self._local, since_ms)
-                return await asyncio.to_thread(build, records, self._hide, since_ms=since_ms)
+                self.redactor.add(await asyncio.to_thread(read_secrets, *self._local, records.versions))
+                return await asyncio.to_thread(build, records, new_redactor().secret, since_ms=since_ms)
             except (CallError, ClusterError, OSError) as error:
                 log.warning("the past of the cluster cannot be read", reason=str(error))
         return Timeline(cluster=self.cluster_name, start_ms=start_ms, end_ms=start_ms)

@@ -7,6 +7,7 @@ page made it, as its origin: so neither other users nor other pages in the same 
 import asyncio
 import hmac
 import json
+import re
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -22,6 +23,7 @@ from minik8s.ui.user_api import RequestRefused, UserAccess, UserApi
 
 _FAULTS_MAX = 16  # Further ones wait.
 _LOG_LINES = "1000"
+_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
 _HEADERS = {
     "Cache-Control": "no-store",
     "Content-Security-Policy": "frame-ancestors 'none'",
@@ -113,7 +115,7 @@ class PageServer:
 
     async def _logs(self, request: web.Request) -> web.Response:
         query = {name: request.query.get(name, "") for name in ("namespace", "name")}
-        if not all(query.values()) or "/" in "".join(query.values()):
+        if not all(map(_NAME.fullmatch, query.values())):  # Anything else could lead to another path of the API.
             return web.Response(status=400, text="name a pod: namespace and name")
         path = f"/api/v1/namespaces/{query['namespace']}/pods/{query['name']}/log"
         try:
@@ -122,7 +124,7 @@ class PageServer:
             return web.Response(status=error.code, text=str(error))
         except Unreachable as error:
             return web.Response(status=502, text=f"the cluster does not respond: {error}")
-        return web.Response(body=log, content_type="text/plain", charset="utf-8")
+        return web.Response(text=self._recorder.redactor.text(log.decode(errors="replace")))
 
     async def _inject(self, request: web.Request) -> web.Response:
         if self._faults is None:

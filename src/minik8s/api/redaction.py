@@ -1,0 +1,215 @@
+"""Hides the values of Secrets in what people share: findings, reports, pages, and the history of other objects. Pure.
+
+A value is hidden in its Secret, and wherever a program has copied it: in a log, an event or another object. Copies are
+found by their text, in the encodings that `_forms` lists. A hash, or any other transformation, is not found.
+"""
+
+import base64
+import json
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from hashlib import blake2b
+from typing import Any
+from urllib.parse import quote, quote_plus
+
+_COPY_CHARACTERS_MIN = 6  # Shorter values, such as `true` and `5432`, are in too many other places.
+_LINE_CHARACTERS_MIN = 20
+_CUT_CHARACTERS_MAX = 300
+_DIGEST_BYTES = 4
+_CACHED_TEXTS_MAX = 100_000
+_HIDDEN = re.compile(r"hidden: \d+ bytes, [0-9a-f]{8}")
+_WORD = re.compile(r"[A-Za-z]{1,15}")
+_ELLIPSIS = re.compile(r"\.\.\.|…")
+_PLAIN_ANNOTATION = re.compile(r"[^{\n]{0,63}")
+_CREDENTIAL = re.compile(
+    r"""(?:pass(?:word|wd)?|secret|token|key|auth)["']?[ \t]*[:=][ \t]*["']?([^\s"',;&]+)|://[^\s:/@]*:([^\s@]+)@""",
+    re.IGNORECASE,
+)
+"""A password within a value that is a configuration file or a URL."""
+_SECRET_KEYS = {
+    "kubernetes.io/service-account-token": ("token",),
+    "bootstrap.kubernetes.io/token": ("token-secret",),
+}
+"""The types of Secrets whose other keys hold public facts, such as the name of the namespace."""
+_TYPE_FIELDS = ("kind", "apiVersion")
+
+
+class Redactor:
+    """Replaces each value of a Secret by its size and a digest, which is equal for equal values."""
+
+    def __init__(self, salt: bytes) -> None:
+        """`salt` must be random, so that the digest does not help to guess a value."""
+        self._salt = salt
+        self._values: set[bytes] = set()
+        self._descriptions: dict[str, str] = {}
+        self._by_start: defaultdict[str, list[str]] = defaultdict(list)
+        self._by_end: defaultdict[str, list[str]] = defaultdict(list)
+        self._texts: dict[tuple[str, bool], str] = {}
+
+    def add(self, objects: Iterable[Mapping[str, Any]]) -> None:
+        """Remember the values of the Secrets among these objects, in order to find their copies."""
+        for each in objects:
+            if each.get("kind") == "Secret":
+                for value in _values_to_find(each):
+                    self._add_value(value)
+
+    def secret(self, secret: dict[str, Any]) -> dict[str, Any]:
+        """Remember the values of a Secret, and return it without them."""
+        self.add([secret])
+        return self._without_values(secret)
+
+    def text(self, text: str) -> str:
+        """Return a text without copies of the values that were added."""
+        return self._cached(text, is_key=False)
+
+    def document(self, value: Any) -> Any:
+        """Return a JSON value without the values of the Secrets in it, and without copies of those that were added."""
+        if isinstance(value, str):
+            return self.text(value)
+        if isinstance(value, list | tuple):
+            return [self.document(each) for each in value]
+        if not isinstance(value, dict):
+            return value
+        if value.get("kind") == "Secret":
+            value = self._without_values(value)
+        return {
+            self._cached(key, is_key=True) if isinstance(key, str) else key: (
+                each if key in _TYPE_FIELDS and isinstance(each, str) else self.document(each)
+            )
+            for key, each in value.items()
+        }
+
+    def _without_values(self, secret: dict[str, Any]) -> dict[str, Any]:
+        hidden = dict(secret)
+        for field in ("data", "stringData"):
+            if isinstance(values := secret.get(field), dict):
+                hidden[field] = {key: self._hidden(value, is_base64=field == "data") for key, value in values.items()}
+        metadata = secret.get("metadata")
+        if isinstance(metadata, dict) and isinstance(annotations := metadata.get("annotations"), dict):
+            # kubectl and kopf keep whole versions of the Secret there, also with values that it does not have any more.
+            annotations = {
+                key: text if _PLAIN_ANNOTATION.fullmatch(str(text)) else self._hidden(text, is_base64=False)
+                for key, text in annotations.items()
+            }
+            hidden["metadata"] = metadata | {"annotations": annotations}
+        return hidden
+
+    def _hidden(self, value: Any, *, is_base64: bool) -> str:
+        return str(value) if _HIDDEN.fullmatch(str(value)) else self._description(_content(value, is_base64=is_base64))
+
+    def _description(self, value: bytes) -> str:
+        return f"hidden: {len(value)} bytes, {blake2b(value, digest_size=_DIGEST_BYTES, key=self._salt).hexdigest()}"
+
+    def _add_value(self, value: bytes) -> None:
+        if value in self._values:
+            return
+        self._values.add(value)
+        description = f"[{self._description(value)}]"
+        for form in _forms(value):
+            if len(form) >= _COPY_CHARACTERS_MIN and form not in self._descriptions:
+                self._descriptions[form] = description
+                self._by_start[form[:_COPY_CHARACTERS_MIN]].append(form)
+                self._by_end[form[-_COPY_CHARACTERS_MIN:]].append(form)
+        self._texts.clear()
+
+    def _cached(self, text: str, *, is_key: bool) -> str:
+        if not self._descriptions:
+            return text
+        if (redacted := self._texts.get((text, is_key))) is None:
+            if len(self._texts) >= _CACHED_TEXTS_MAX:
+                self._texts.clear()
+            redacted = self._texts[text, is_key] = self._without_copies(text, is_key=is_key)
+        return redacted
+
+    def _without_copies(self, text: str, *, is_key: bool) -> str:
+        copies = [*self._whole_copies(text, is_key=is_key), *self._cut_copies(text)]
+        parts, position = [], 0
+        for start, end, form in sorted(copies, key=lambda copy: (copy[0], -copy[1])):
+            if end > position:
+                parts += [text[position:start], self._descriptions[form]]
+                position = end
+        return "".join(parts) + text[position:]
+
+    def _whole_copies(self, text: str, *, is_key: bool) -> Iterator[tuple[int, int, str]]:
+        """Yield the start, end and form of each copy.
+
+        A value that is an ordinary word, such as `password`, is not found within other words, nor in names of fields.
+        """
+        for start in range(len(text) - _COPY_CHARACTERS_MIN + 1):
+            for form in self._by_start.get(text[start : start + _COPY_CHARACTERS_MIN], ()):
+                if text.startswith(form, start):
+                    end = start + len(form)
+                    if not _is_word(form) or not (is_key or _is_within_word(text, start, end)):
+                        yield start, end, form
+
+    def _cut_copies(self, text: str) -> Iterator[tuple[int, int, str]]:
+        """Yield the beginnings and ends of copies that an ellipsis cuts, as in the assertions of pytest."""
+        for ellipsis in _ELLIPSIS.finditer(text):
+            before, after = ellipsis.span()
+            for start in range(max(0, before - _CUT_CHARACTERS_MAX), before - _COPY_CHARACTERS_MIN + 1):
+                for form in self._by_start.get(text[start : start + _COPY_CHARACTERS_MIN], ()):
+                    if form.startswith(text[start:before]):
+                        yield start, before, form
+            for end in range(after + _COPY_CHARACTERS_MIN, min(len(text), after + _CUT_CHARACTERS_MAX) + 1):
+                for form in self._by_end.get(text[end - _COPY_CHARACTERS_MIN : end], ()):
+                    if form.endswith(text[after:end]):
+                        yield after, end, form
+
+
+def _values_to_find(secret: Mapping[str, Any]) -> Iterator[bytes]:
+    """Yield the values of a Secret whose copies are hidden: not those that its own name or namespace shows."""
+    metadata = secret.get("metadata") or {}
+    name, namespace = str(metadata.get("name", "")), str(metadata.get("namespace", ""))
+    public = {each.encode() for each in (name, namespace, *re.split(r"[-.]", name))}
+    secret_keys = _SECRET_KEYS.get(str(secret.get("type")))
+    for field in ("data", "stringData"):
+        values = secret.get(field)
+        for key, value in values.items() if isinstance(values, dict) else ():
+            if (secret_keys is None or key in secret_keys) and not _HIDDEN.fullmatch(str(value)):
+                content = _content(value, is_base64=field == "data")
+                inner = (match[1] or match[2] for match in _CREDENTIAL.finditer(content.decode(errors="replace")))
+                yield from (each for each in (content, *map(str.encode, inner)) if each not in public)
+
+
+def _content(value: Any, *, is_base64: bool) -> bytes:
+    try:
+        return base64.b64decode(value) if is_base64 else str(value).encode(errors="replace")
+    except (ValueError, TypeError):
+        return _content(value, is_base64=False)
+
+
+def _forms(value: bytes) -> Iterator[str]:
+    """Yield the texts by which programs write a value."""
+    yield from _base64_forms(value)
+    text = value.decode(errors="replace").strip()
+    if len(text) < _COPY_CHARACTERS_MIN:
+        return
+    yield from (value.hex(), repr(value.strip())[2:-1], quote(text), quote(text, safe=""), quote_plus(text))
+    yield " ".join(map(str, value))  # Go prints a []byte in this way.
+    lines = [line.strip() for line in text.splitlines() if len(line.strip()) >= _LINE_CHARACTERS_MIN]
+    for each in (text, *lines):
+        escaped = json.dumps(each, ensure_ascii=False)[1:-1]
+        yield from (each, repr(each)[1:-1], escaped, json.dumps(each)[1:-1], json.dumps(escaped)[1:-1])
+        yield re.sub(r"[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)  # as Go's encoding/json
+
+
+def _base64_forms(value: bytes) -> Iterator[str]:
+    """Yield a value in base64, and the characters that it alone determines if it is encoded within a longer text."""
+    forms = [base64.b64encode(value).decode()]
+    if len(stripped := value.strip()) >= _COPY_CHARACTERS_MIN:
+        for offset in range(3):
+            encoded = base64.b64encode(bytes(offset) + stripped).decode()
+            forms.append(encoded[(offset * 4 + 2) // 3 : (offset + len(stripped)) * 4 // 3])
+    for form in forms:
+        yield from (form, form.replace("+", "-").replace("/", "_"))
+
+
+def _is_word(form: str) -> bool:
+    """Whether a text may be an ordinary word. Capitals within it, as in base64, show that it is not."""
+    return _WORD.fullmatch(form) is not None and form[1:].islower()
+
+
+def _is_within_word(text: str, start: int, end: int) -> bool:
+    follows_escape = text[max(0, start - 2) : start - 1] == "\\"  # such as \n in JSON
+    return (text[start - 1 : start].isalpha() and not follows_escape) or text[end : end + 1].isalpha()
