@@ -2,7 +2,7 @@
 
 Creates a ConfigMap, watches it, patches it, deletes it, and prints what the watch says.
 
-python docs/examples/grpc_client.py 127.0.0.1:6444 ca.crt admin.crt admin.key
+python docs/examples/grpc_client.py $MINIK8S_GRPC_ENDPOINT "$MINIK8S_CACERT" "$MINIK8S_CERT" "$MINIK8S_KEY"
 """
 
 import json
@@ -21,7 +21,9 @@ CONFIGMAPS = {"group": "", "version": "v1", "resource": "configmaps", "namespace
 def connect(address: str, authority: str, certificate: str, key: str) -> grpc.Channel:
     """A TLS channel. The certificate's CN is the user, as over REST."""
     ca, cert, private = (Path(file).read_bytes() for file in (authority, certificate, key))
-    return grpc.secure_channel(address, grpc.ssl_channel_credentials(ca, private, cert))
+    return grpc.secure_channel(
+        address, grpc.ssl_channel_credentials(ca, private, cert), [("grpc.enable_http_proxy", 0)]
+    )
 
 
 def call(channel: grpc.Channel, method: str, **fields: Any) -> wire.Response:

@@ -2,7 +2,7 @@
 
 Lists the services, learns their messages, says who it is with a bearer token, and counts the namespaces.
 
-python docs/examples/grpc_reflection.py 127.0.0.1:6444 ca.crt TOKEN
+python docs/examples/grpc_reflection.py $MINIK8S_GRPC_ENDPOINT "$MINIK8S_CACERT" TOKEN
 """
 
 import json
@@ -22,9 +22,8 @@ SERVICE = "minik8s.v1.Kubernetes"
 def connect(address: str, authority: str, token: str) -> grpc.Channel:
     """A TLS channel on which each call carries the token."""
     server = grpc.ssl_channel_credentials(Path(authority).read_bytes())
-    return grpc.secure_channel(
-        address, grpc.composite_channel_credentials(server, grpc.access_token_call_credentials(token))
-    )
+    credentials = grpc.composite_channel_credentials(server, grpc.access_token_call_credentials(token))
+    return grpc.secure_channel(address, credentials, [("grpc.enable_http_proxy", 0)])
 
 
 def ask(channel: grpc.Channel, **question: Any) -> Any:
@@ -61,4 +60,7 @@ def main(address: str, authority: str, token: str) -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    try:
+        main(*sys.argv[1:])
+    except grpc.RpcError as error:
+        sys.exit(f"{error.code().name}: {error.details()}")

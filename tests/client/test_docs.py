@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 EXAMPLES = {
-    "grpc_client.py": (lambda admin: [admin.ca_file, admin.cert_file, admin.key_file], r"admin\.key\n(created.*?)```"),
+    "grpc_client.py": (lambda admin: [admin.ca_file, admin.cert_file, admin.key_file], r"\n(created.*?)```"),
     "grpc_reflection.py": (lambda admin: [admin.ca_file, "open-sesame"], r"TOKEN\n(service.*?)```"),
 }
 

@@ -7,13 +7,15 @@ import signal
 import socket
 import stat
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
-from tests.e2e.harness import MINIK8S, Cluster, interpreter_of_anyone, run, strays
+from tests.e2e.harness import MINIK8S, ROOT, Cluster, interpreter_of_anyone, run, strays
+from tests.ports import free_port
 from tests.waiting import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("kubectl_or_skip")]
@@ -165,12 +167,23 @@ def test_two_clusters_run_side_by_side_in_one_kubeconfig(directory: Path) -> Non
     assert not config.exists()
 
 
-def test_a_killed_leader_costs_what_is_said(directory: Path) -> None:
+def test_a_client_with_the_variables_of_env_watches_across_killed_leaders_despite_a_proxy(directory: Path) -> None:
     cluster = Cluster(directory, "ha")
+    cluster.environment["https_proxy"] = f"http://127.0.0.1:{free_port()}"
     try:
         cluster.up("--apiservers", "1", "--nodes", "0")
-        line = [MINIK8S, "fault", "kill", "leader", "--times", "2", "--name", "ha", "--data-dir", str(directory)]
-        printed = run(line).stdout.splitlines()
+        variables = json.loads(cluster.minik8s("env", "--json").stdout)
+        components = json.loads(cluster.minik8s("status", "--json", check=False).stdout)["components"]
+        ports = [f"127.0.0.1:{each['grpc_port']}" for each in components if each["grpc_port"]]
+        assert ports == [variables["MINIK8S_GRPC_ENDPOINT"]]
+        assert cluster.minik8s("store member list").stdout.count("started, store-") == 3
+        line = [sys.executable, str(ROOT / "docs/examples/watch_failover.py")]
+        with subprocess.Popen(line, env=cluster.environment | variables, stdout=subprocess.PIPE, text=True) as client:
+            assert client.stdout is not None
+            assert "writing and watching" in client.stdout.readline()
+            printed = cluster.minik8s("fault kill leader", "--times", "2").stdout.splitlines()
+            assert "once and in order, across the failover" in client.stdout.read()
+        assert client.returncode == 0
         assert len(printed) == 2
         assert all("writes went on after" in row for row in printed)
     finally:

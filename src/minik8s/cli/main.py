@@ -15,6 +15,7 @@ GROUPS = {
         "up": "Create a cluster and start it, or start an existing one with its data.",
         "down": "Stop a cluster, and delete its data on request.",
         "status": "Show the components, store members and nodes of a cluster.",
+        "env": "Print the endpoints and certificates of a cluster as environment variables.",
         "clusters": "List the clusters on this machine.",
         "doctor": "Show which kinds of clusters this machine can run, and what is missing.",
         "backup": "Save a whole cluster in a file.",

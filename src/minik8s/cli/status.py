@@ -21,7 +21,7 @@ def render(status: Status) -> str:
     """Returns the status as tables."""
     lines = [f"cluster {status.name}: {'running' if status.running else 'not running'}, {status.api_url}"]
     if status.components:
-        header = ("COMPONENT", "PID", "PORT", "RESTARTS", "UPTIME", "RSS", "PSS", "HEALTH")
+        header = ("COMPONENT", "PID", "PORT", "GRPC", "RESTARTS", "UPTIME", "RSS", "PSS", "HEALTH")
         lines += ["", *aligned([header, *map(_component_row, status.components)])]
         total = sum({component.pid: component.pss_kib for component in status.components}.values()) // 1024
         lines.append(f"total memory (shared pages counted once): {total} MiB")
@@ -37,12 +37,12 @@ def render(status: Status) -> str:
 
 
 def _component_row(component: ComponentStatus) -> tuple[str, ...]:
-    port = str(component.port) if component.port else "-"
     memory = f"{component.rss_kib // 1024} MiB", f"{component.pss_kib // 1024} MiB"
     return (
         component.name,
         str(component.pid or "-"),
-        port,
+        str(component.port or "-"),
+        str(component.grpc_port or "-"),
         str(component.restarts),
         _age(component.uptime_s),
         *memory,

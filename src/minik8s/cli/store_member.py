@@ -13,13 +13,21 @@ from click.core import ParameterSource
 from minik8s.cli.options.values import errors_as_messages, option_group
 from minik8s.cli.options.which_cluster import select
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, store_client, store_client_with
-from minik8s.cluster.records.cluster import ClusterError, load
+from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import Cluster, ClusterError, load
 from minik8s.cluster.replicas import Replicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.waiting import StartupError
 
 _REFUSED = "Refused without the arguments NAME and PEER_URL."
 _DATA_DIR = "$XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s"
+_CLUSTER_DATA_DIR = click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path),
+    help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster "
+    f"was created. If you pass it, --endpoints is ignored.  [default: {_DATA_DIR}]",
+)
 # As in the first release, NAME is the name of a member. So functions call the name of the cluster `cluster`.
 _grown_cluster = option_group(
     click.option(
@@ -37,6 +45,16 @@ _grown_cluster = option_group(
         f"[default: {_DATA_DIR}]",
     ),
 )
+_listed_cluster = option_group(
+    click.option(
+        "--name",
+        "cluster",
+        help="Cluster of `minik8s up` on this machine whose members are listed. --endpoints is then ignored.  "
+        "[default: the store at --endpoints if you pass that flag or --cert; otherwise the cluster that `minik8s "
+        "status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
+    ),
+    _CLUSTER_DATA_DIR,
+)
 _shrunk_cluster = option_group(
     click.option(
         "--name",
@@ -45,12 +63,7 @@ _shrunk_cluster = option_group(
         "[default: the store at --endpoints if you pass that flag; otherwise the cluster that `minik8s status` shows "
         "without --name, if it has this member, or else the store at 127.0.0.1:2379]",
     ),
-    click.option(
-        "--data-dir",
-        type=click.Path(path_type=Path),
-        help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster "
-        f"was created. If you pass it, --endpoints is ignored.  [default: {_DATA_DIR}]",
-    ),
+    _CLUSTER_DATA_DIR,
 )
 
 
@@ -59,19 +72,27 @@ def command() -> None:
     """List, add, promote and remove the members of a running store.
 
     \b
-    minik8s store member add                  add a member to the cluster of `minik8s up`
+    minik8s store member list                 the members in the cluster of `minik8s up`
+    minik8s store member add                  add one
     minik8s store member remove store-1       remove one
     \b
-    minik8s store member list                 the store at --endpoints
+    minik8s store member list --endpoints 127.0.0.1:2379
     minik8s store member add s4 https://127.0.0.1:2680
     minik8s store member remove s1
     """
 
 
 @command.command("list")
+@_listed_cluster
 @store_client
-def list_members(client: StoreClient) -> None:
+def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None) -> None:
     """List the members: ID, status, name, peer URLs, client URLs, and whether each is a learner."""
+    if directory := _selected(cluster, data_dir) if cluster or data_dir else _running_cluster():
+        with errors_as_messages(ClusterError):
+            record = _record(directory)
+            if not is_running(directory):
+                raise ClusterError(f"cluster {record.name} is not running: minik8s up --name {record.name}")
+            client = StoreClient(",".join(record.store_urls), Certificates(record, directory / "pki").store_client())
     _print(_members(client))
 
 
@@ -170,10 +191,26 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
 def _change(directory: Path, change: Callable[[Replicas], object], wait_s: float = 60.0) -> None:
     """Adds or removes store members of the cluster in `directory`."""
     with errors_as_messages(ClusterError, StartupError):
-        cluster = load(directory)
-        if cluster is None:
-            raise ClusterError(f"{directory} is a node of a cluster on another machine, and has no store")
-        change(Replicas(cluster, directory, StartupProgress(), wait_s))
+        change(Replicas(_record(directory), directory, StartupProgress(), wait_s))
+
+
+def _record(directory: Path) -> Cluster:
+    cluster = load(directory)
+    if cluster is None:
+        raise ClusterError(f"{directory} is a node of a cluster on another machine, and has no store")
+    return cluster
+
+
+def _running_cluster() -> Path | None:
+    """Returns the cluster that `minik8s status` shows, if it runs and no flag refers to another store."""
+    context = click.get_current_context()
+    if any(context.get_parameter_source(flag) is not ParameterSource.DEFAULT for flag in ("endpoints", "cert")):
+        return None
+    try:
+        directory = select(None, None)
+        return directory if load(directory) and is_running(directory) else None
+    except ClusterError:
+        return None
 
 
 def _selected(name: str | None, data_dir: Path | None) -> Path:

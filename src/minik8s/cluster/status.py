@@ -34,6 +34,7 @@ class ComponentStatus(msgspec.Struct, frozen=True, kw_only=True):
     pss_kib: int
     cpu_s: float
     uptime_s: float
+    grpc_port: int = 0  # of an API server or load balancer, beside `port` for REST
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,7 +67,7 @@ def gather(cluster: Cluster, directory: Path) -> Status:
     # Check all at the same time, so that a frozen component delays the result only by its own timeout.
     with ThreadPoolExecutor(_ASKED_AT_ONCE) as pool:
         ask_health = partial(health.ask_component, cluster, certificates)
-        of_components = pool.map(lambda task: _component(task, _port(cluster, task.name), ask_health), state.tasks)
+        of_components = pool.map(lambda task: _component(task, cluster.ports, ask_health), state.tasks)
         of_members = pool.map(lambda name: ask(members[name], identity, name=name), members)
         of_nodes = pool.submit(_nodes, cluster, certificates)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
@@ -102,18 +103,18 @@ def gather_joined(node: NodeRecord, directory: Path) -> Status:
     def ask_health(component: str, pid: int) -> str:
         return health.ask(KUBELET_HEALTH_PORT) if component == "kubelet" else "ok"
 
-    components = [_component(task, 0, ask_health) for task in state.tasks]
+    components = [_component(task, {}, ask_health) for task in state.tasks]
     faults = [f"{component.name}: {component.health}" for component in components if component.health != "ok"]
     return Status(name=name, running=True, api_url=node.url, components=components, faults=faults)
 
 
-def _port(cluster: Cluster, name: str) -> int:
+def _port(ports: dict[str, int], name: str) -> int:
     """Return the port at which users or other components reach a component."""
     listeners = (name, f"{name}/rest", f"{name}/client", f"{name}/health")
-    return next((cluster.ports[listener] for listener in listeners if listener in cluster.ports), 0)
+    return next((ports[listener] for listener in listeners if listener in ports), 0)
 
 
-def _component(task: TaskState, port: int, ask_health: Callable[[str, int], str]) -> ComponentStatus:
+def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str, int], str]) -> ComponentStatus:
     if task.process is None or not task.process.is_alive():
         state, pid, rss, pss, cpu, uptime = f"down ({task.last_exit or 'starting'})", 0, 0, 0, 0.0, 0.0
     else:
@@ -126,7 +127,8 @@ def _component(task: TaskState, port: int, ask_health: Callable[[str, int], str]
         pid=pid,
         restarts=task.restarts,
         health=state,
-        port=port,
+        port=_port(ports, task.name),
+        grpc_port=ports.get(f"{task.name}/grpc", 0),
         rss_kib=rss,
         pss_kib=pss,
         cpu_s=cpu,

@@ -51,6 +51,7 @@ def channel(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> 
     target = url.partition("://")[2]
     silence_ms = int(silence_s * 1000)
     options = [
+        ("grpc.enable_http_proxy", 0),  # Members are reached directly, as by the API servers.
         ("grpc.keepalive_time_ms", silence_ms),
         ("grpc.keepalive_timeout_ms", silence_ms),
         ("grpc.http2.ping_timeout_ms", silence_ms),  # for bandwidth probes, which replace keep-alive pings

@@ -1,0 +1,87 @@
+"""`minik8s env`: prints the endpoints and certificates of a cluster as environment variables."""
+
+import json
+import os
+import shlex
+from pathlib import Path
+
+import click
+
+from minik8s.cli.options.values import errors_as_messages
+from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import Cluster, ClusterError, load
+from minik8s.kubectl.connection import kubeconfig
+
+
+@click.command()
+@cluster_flags
+@click.option(
+    "--json", "as_json", is_flag=True, help="Print the variables as a JSON object.  [default: print shell commands]"
+)
+def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
+    """Print the endpoints and certificates of a running cluster as environment variables.
+
+    \b
+    KUBECONFIG                    the file with the cluster's context, which is in MINIK8S_CONTEXT
+    MINIK8S_REST_ENDPOINT         the URL of the Kubernetes API
+    MINIK8S_GRPC_ENDPOINT(S)      HOST:PORT of the same API over gRPC: the first server, or all
+    MINIK8S_CACERT, _CERT, _KEY   the CA of the API, and the administrator's certificate
+    ETCDCTL_ENDPOINTS             the URLs of the store's members
+    ETCDCTL_CACERT, _CERT, _KEY   the CA of the store, and a client certificate
+
+    \b
+    eval "$(minik8s env)"; etcdctl endpoint status
+    minik8s env --name b --json
+    """
+    with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
+        directory = select(name, data_dir)
+        cluster = load(directory)
+        if cluster is None:
+            raise ClusterError(f"{directory} is a node: run this command on a machine of the control plane")
+        if not is_running(directory):
+            raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
+        file = (Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_file()).absolute()
+        values = variables(cluster, Certificates(cluster, directory / "pki"), _kubeconfig_list(file))
+        if kubeconfig.read(file).get("current-context") != cluster.context:
+            remedy = f"minik8s up --name {cluster.name} selects it"
+            click.echo(f"Warning: {cluster.context} is not the current context of {file}: {remedy}", err=True)
+    if as_json:
+        click.echo(json.dumps({variable: value for variable, value in values.items() if value}, indent=2))
+    else:
+        click.echo(os.fsencode(shell_commands(values)))
+
+
+def variables(cluster: Cluster, certificates: Certificates, kubeconfig_list: str) -> dict[str, str]:
+    """Returns the variables of a cluster. Those that do not apply to it are empty. Raises OSError."""
+    admin, store = certificates.admin(), certificates.store_client()
+    servers = [f"{cluster.outer_ip}:{cluster.ports[f'{name}/grpc']}" for name in cluster.apiserver_names]
+    return {
+        "KUBECONFIG": kubeconfig_list,
+        "MINIK8S_CONTEXT": cluster.context,
+        "MINIK8S_REST_ENDPOINT": cluster.api_url,
+        "MINIK8S_GRPC_ENDPOINT": servers[0],
+        "MINIK8S_GRPC_ENDPOINTS": ",".join(servers),
+        "MINIK8S_CACERT": str(admin.ca_file),
+        "MINIK8S_CERT": str(admin.cert_file),
+        "MINIK8S_KEY": str(admin.key_file),
+        "ETCDCTL_ENDPOINTS": ",".join(cluster.store_urls),
+        "ETCDCTL_CACERT": str(store.ca_file) if store else "",
+        "ETCDCTL_CERT": str(store.cert_file) if store else "",
+        "ETCDCTL_KEY": str(store.key_file) if store else "",
+    }
+
+
+def shell_commands(values: dict[str, str]) -> str:
+    """Returns commands for a POSIX shell. They unset empty variables, which may have the values of another cluster."""
+    return "\n".join(
+        f"export {variable}={shlex.quote(value)}" if value else f"unset {variable}"
+        for variable, value in values.items()
+    )
+
+
+def _kubeconfig_list(file: Path) -> str:
+    """Returns the value for KUBECONFIG. A list of files that begins with the cluster's file is kept."""
+    listed = os.environ.get("KUBECONFIG", "")
+    return listed if listed and kubeconfig.user_file() == file else str(file)
