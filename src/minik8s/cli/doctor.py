@@ -21,16 +21,22 @@ Example:
 def command() -> None:
     """Show which engines of `minik8s up` this machine can run, what is missing, and the command that installs it.
 
-    Exits with 1 if an engine cannot run.
+    For each engine that has what it needs, a temporary cluster starts and runs a pod. This takes a few seconds. Exits
+    with 1 if an engine cannot run.
     """
+    from minik8s.cli.doctor_trial import try_engine
     from minik8s.cluster.doctor import examine, find_userspace_network, look
     from minik8s.node.disks import loop_devices
 
     is_whole, machine = True, replace(look(), disks_fault=loop_devices.fault(Path(tempfile.gettempdir())))
     for engine, missing in examine(machine).items():
-        is_supported = not any(each.is_needed for each in missing)
+        has_requirements = not any(each.is_needed for each in missing)
+        failure = try_engine(engine) if has_requirements else ""
+        is_supported = has_requirements and not failure
         is_whole &= is_supported
         click.echo(f"--engine {engine:<8} {'works' if is_supported else 'does not work'}: {_ENGINES[engine]}")
+        if failure:
+            click.echo(f"  failed: {failure}")
         if engine == "oci" and is_supported and machine.user:
             click.echo(f"  outgoing connections of pods use {find_userspace_network(machine) or 'the built-in relay'}")
         for each in missing:

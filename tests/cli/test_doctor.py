@@ -1,0 +1,22 @@
+"""`minik8s doctor` reports only what it has tried."""
+
+from pathlib import Path
+
+import pytest
+
+from minik8s.cli.doctor_trial import try_engine
+
+pytestmark = pytest.mark.slow
+
+
+def test_an_engine_that_runs_a_pod_works_and_leaves_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    assert try_engine("process") == ""
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_python_that_cannot_start_a_cluster_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "msgspec.py").write_text("raise ImportError('msgspec is damaged')")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    assert try_engine("fake") == "minik8s up: ImportError: msgspec is damaged"
