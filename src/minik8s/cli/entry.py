@@ -2,9 +2,13 @@
 
 import sys
 
+from minik8s.kit.process.linux import unsupported_platform
+
 
 def run() -> None:
     """Runs one command line."""
+    if message := unsupported_platform():
+        sys.exit(message)
     if sys.argv[1:2] == ["kubectl"]:
         from minik8s.kubectl.root import main as kubectl
 
@@ -16,3 +20,7 @@ def run() -> None:
     from minik8s.cli.main import main
 
     main()
+
+
+if __name__ == "__main__":
+    run()

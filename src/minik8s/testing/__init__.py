@@ -19,6 +19,10 @@ __all__ = ["Cluster", "sweep"]
 
 
 def __getattr__(name: str) -> object:
+    from minik8s.kit.process.linux import unsupported_platform
+
+    if name in __all__ and (message := unsupported_platform()):
+        raise ImportError(message)
     if name == "Cluster":
         from minik8s.testing.cluster import Cluster
 

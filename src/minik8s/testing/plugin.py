@@ -169,6 +169,10 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
 def _cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection":
     from pathlib import Path
 
+    from minik8s.kit.process.linux import unsupported_platform
+
+    if message := unsupported_platform():
+        raise pytest.fail.Exception(message, pytrace=False)
     from minik8s.cluster.processes import supervisor_pool
 
     worker = getattr(config, "workerinput", {})
