@@ -9,6 +9,7 @@ import subprocess
 import threading
 from contextlib import suppress
 
+from minik8s.kit.process import system_calls
 from minik8s.kit.process.python import PYTHON
 
 
@@ -41,7 +42,7 @@ def prepare() -> None:
 def run(arguments: list[str], stdin: str = "") -> "subprocess.CompletedProcess[str]":
     """Run a kubectl command line in the current directory and environment, and return its exit code and output."""
     request = {"arguments": arguments, "environment": dict(os.environ)}
-    files = [os.memfd_create(name) for name in ("request", "stdin", "stdout", "stderr")]
+    files = [system_calls.memfd_create(name) for name in ("request", "stdin", "stdout", "stderr")]
     files.append(os.open(".", os.O_PATH))
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     try:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.process import system_calls
 from minik8s.kit.time.clock import SystemClock
 
 # Positions in /proc/PID/stat after the name, which may contain spaces and parentheses.
@@ -32,13 +33,13 @@ class Process(msgspec.Struct, frozen=True):
         """Send a signal. Returns False if the process is gone. A pidfd prevents that the pid is reused before the
         signal is sent."""
         try:
-            fd = os.pidfd_open(self.pid)
+            fd = system_calls.pidfd_open(self.pid)
         except ProcessLookupError:
             return False
         try:
             if not self.is_alive():
                 return False
-            signal.pidfd_send_signal(fd, number)
+            system_calls.pidfd_send_signal(fd, number)
             return True
         except ProcessLookupError:
             return False
@@ -113,7 +114,7 @@ def wait(processes: Iterable[Process], timeout_s: float) -> list[Process]:
     left = [process for process in processes if process.is_alive()]
     while left and (remaining_s := deadline_s - clock.monotonic_s()) > 0:
         with contextlib.suppress(ProcessLookupError):
-            fd = os.pidfd_open(left[0].pid)
+            fd = system_calls.pidfd_open(left[0].pid)
             try:
                 poll = select.poll()
                 poll.register(fd, select.POLLIN)

@@ -17,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.processes.start import start
+from minik8s.kit.process import system_calls
 
 LOCK_FILE = "supervisor.lock"  # held while a supervisor runs the cluster
 FIRST_IMPORTS = (
@@ -37,7 +38,7 @@ _spares: list[tuple["subprocess.Popen[bytes]", threading.Thread]] = []
 def prepare() -> None:
     """Start a supervisor for the cluster that this thread will start next."""
     # Until it has a log, its output is stored in memory. It copies it to the log.
-    with os.fdopen(os.memfd_create("supervisor"), "r+b") as output:
+    with os.fdopen(system_calls.memfd_create("supervisor"), "r+b") as output:
         process = start(FIRST_IMPORTS, output, cwd=Path("/"))
     _spares.append((process, threading.current_thread()))
 

@@ -3,13 +3,15 @@
 import os
 import ssl
 
+from minik8s.kit.process import system_calls
+
 
 def use_in_memory_certificate(context: ssl.SSLContext, pem: bytes) -> None:
     """Sets the certificate that connections present. `pem` contains the chain and the private key. Raises SSLError.
 
     Python's ssl module reads certificates from files only, so this uses an anonymous memory file.
     """
-    fd = os.memfd_create("certificate", os.MFD_CLOEXEC)
+    fd = system_calls.memfd_create("certificate")
     with os.fdopen(fd, "wb") as file:
         file.write(pem)
         file.flush()

@@ -17,6 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
+from minik8s.kit.process.system_calls import call
+
 T = TypeVar("T")
 
 ROUTES_MADE_BY = "110"
@@ -43,7 +45,7 @@ ALL_IDS = 2**32 - 1
 
 def mount(source: Path | str, target: Path | str, kind: str = "", flags: int = 0, data: str = "") -> None:
     """Calls mount(2)."""
-    _call("mount", os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), os.fsencode(data))
+    call("mount", os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), os.fsencode(data))
 
 
 def unmount(target: Path, *, is_patient: bool = True) -> None:
@@ -52,12 +54,12 @@ def unmount(target: Path, *, is_patient: bool = True) -> None:
     With `is_patient=False`, raises OSError (EBUSY) if the mount is in use.
     """
     while is_mounted(target):
-        _call("umount2", os.fsencode(target), _MNT_DETACH if is_patient else 0)
+        call("umount2", os.fsencode(target), _MNT_DETACH if is_patient else 0)
 
 
 def unmount_top(target: Path) -> None:
     """Removes the uppermost mount at `target`, as soon as it is unused."""
-    _call("umount2", os.fsencode(target), _MNT_DETACH)
+    call("umount2", os.fsencode(target), _MNT_DETACH)
 
 
 def release(directory: Path) -> None:
@@ -70,21 +72,21 @@ def release(directory: Path) -> None:
         raise OSError(errno.EBUSY, "refusing to unmount the file systems of the machine", "/")
     for path in reversed(_mounts_below(directory)):
         with suppress(OSError):  # It may have been unmounted together with another.
-            _call("umount2", os.fsencode(path), _MNT_DETACH)
+            call("umount2", os.fsencode(path), _MNT_DETACH)
     if left := _mounts_below(directory):
         raise OSError(errno.EBUSY, "still mounted", str(left[0]))
 
 
 def unshare(flags: int) -> None:
     """Calls unshare(2) for the calling thread. Use it within `in_new_thread`."""
-    _call("unshare", flags)
+    call("unshare", flags)
 
 
 def enter(namespace: Path) -> None:
     """Calls setns(2) for the calling thread. Use it within `in_new_thread`."""
     fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        _call("setns", fd, 0)
+        call("setns", fd, 0)
     finally:
         os.close(fd)
 
@@ -98,18 +100,18 @@ def filter_calls(program: bytes) -> None:
     # struct sock_fprog: the number of instructions, and a pointer to them
     head = struct.pack("HP", len(program) // _INSTRUCTION_BYTES, ctypes.addressof(text))
     one, none = ctypes.c_ulong(1), ctypes.c_ulong(0)
-    _call("prctl", _PR_SET_NO_NEW_PRIVS, one, none, none, none)
-    _call("prctl", _PR_SET_SECCOMP, ctypes.c_ulong(_SECCOMP_MODE_FILTER), ctypes.c_char_p(head), none, none)
+    call("prctl", _PR_SET_NO_NEW_PRIVS, one, none, none, none)
+    call("prctl", _PR_SET_SECCOMP, ctypes.c_ulong(_SECCOMP_MODE_FILTER), ctypes.c_char_p(head), none, none)
 
 
 def die_with_parent(number: int) -> None:
     """Makes the kernel send this signal to the process when its parent ends. The parent may have ended already."""
-    _call("prctl", _PR_SET_PDEATHSIG, ctypes.c_ulong(number))
+    call("prctl", _PR_SET_PDEATHSIG, ctypes.c_ulong(number))
 
 
 def allow_inspection() -> None:
     """Lets other processes of the same user read /proc/PID of this process, which a gain of privileges disables."""
-    _call("prctl", _PR_SET_DUMPABLE, ctypes.c_ulong(1))
+    call("prctl", _PR_SET_DUMPABLE, ctypes.c_ulong(1))
 
 
 def watch_renames(directory: Path) -> int:
@@ -117,9 +119,9 @@ def watch_renames(directory: Path) -> int:
 
     Reading it does not block. The caller closes it.
     """
-    fd = _call("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
+    fd = call("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
     try:
-        _call("inotify_add_watch", fd, os.fsencode(directory), _IN_MOVED_TO)
+        call("inotify_add_watch", fd, os.fsencode(directory), _IN_MOVED_TO)
     except OSError:
         os.close(fd)
         raise
@@ -185,17 +187,6 @@ def _mounts_below(directory: Path) -> list[Path]:
         for place in places
     )
     return [Path(os.fsdecode(place)) for place in plain if place.startswith(prefix)]
-
-
-def _call(name: str, *arguments: object) -> int:
-    result: int = getattr(_LIBC, name)(*arguments)
-    if result < 0:
-        number = ctypes.get_errno()
-        raise OSError(number, os.strerror(number), name)
-    return result
-
-
-_LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def may_mount() -> bool:

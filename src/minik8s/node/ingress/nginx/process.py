@@ -13,7 +13,7 @@ import tempfile
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import Callable, Collection, Iterator
 
-from minik8s.kit.process import kernel
+from minik8s.kit.process import kernel, system_calls
 from minik8s.kit.process.log import get_logger
 from minik8s.node.ingress.nginx.configuration import NginxConfiguration, with_files
 
@@ -117,7 +117,7 @@ class NginxProcess:
 @contextlib.contextmanager
 def _in_memory(content: bytes) -> Iterator[int]:
     """Yields the descriptor of a file in memory."""
-    fd = os.memfd_create("nginx", os.MFD_CLOEXEC)
+    fd = system_calls.memfd_create("nginx")
     try:
         with os.fdopen(os.dup(fd), "wb") as file:
             file.write(content)

@@ -16,6 +16,7 @@ from typing import IO, Any
 
 import msgspec
 
+from minik8s.kit.process import system_calls
 from minik8s.node.runtime.engines import signal_guard, terminal
 from minik8s.node.runtime.engines.kill import kill_command, kill_group, parent
 from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter, readable
@@ -71,7 +72,7 @@ class RunningCommand:
         self._task = task
         self._process = process
         self._terminal = stdout
-        self._pidfd = os.pidfd_open(process.pid)
+        self._pidfd = system_calls.pidfd_open(process.pid)
         self._is_killed = False
 
     async def ended(self) -> None:

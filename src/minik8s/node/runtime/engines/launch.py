@@ -6,6 +6,7 @@ import os
 import signal
 from pathlib import Path
 
+from minik8s.kit.process import system_calls
 from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.engine import Exit, ProgramStartError
@@ -30,7 +31,7 @@ class ShimmedProgram:
         """Waits for the end of the shim, and reaps it if it is a child of this process."""
         assert self.owner, "it has been started, or found"
         with contextlib.suppress(ProcessLookupError):
-            fd = os.pidfd_open(self.owner.pid)
+            fd = system_calls.pidfd_open(self.owner.pid)
             try:
                 await readable(fd)
             finally:

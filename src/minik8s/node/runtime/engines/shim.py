@@ -25,13 +25,13 @@ import contextlib
 import os
 import shlex
 import shutil
-import signal
 import sys
 from pathlib import Path
 from typing import IO, Any
 
 import msgspec
 
+from minik8s.kit.process import system_calls
 from minik8s.node.runtime.engines import signal_guard, terminal
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.errors import failed
@@ -144,16 +144,12 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
     streams = _terminal(home, master, slave) if has_terminal else _pipes(home)
 
     def start() -> int:
-        return os.posix_spawn(
-            "/bin/sh",
+        return system_calls.spawn_in_new_session(
             ["/bin/sh", "-c", _SHIM, "minik8s-shim", str(home), str(task.cwd), *assignments, *task.argv],
             own_environment,
             # Duplicate the existing descriptor first, as its number may be overwritten by the following ones.
-            file_actions=[(os.POSIX_SPAWN_DUP2, started_fd, 3), *streams],
-            setsid=True,
-            # Python ignores these signals; programs expect the default action.
-            setsigdef=[signal.SIGPIPE, signal.SIGXFSZ],
-            setsigmask=[],
+            [(os.POSIX_SPAWN_DUP2, started_fd, 3), *streams],
+            setsid=own_environment["SETSID"],
         )
 
     try:

@@ -1,0 +1,66 @@
+"""The calls that only some builds of Python have work in all of them."""
+
+import os
+import re
+import select
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import minik8s
+from minik8s.kit.process import system_calls
+
+
+def test_a_file_in_memory_keeps_its_data_and_is_not_inherited() -> None:
+    with os.fdopen(system_calls.memfd_create("test"), "r+b", buffering=0) as file:
+        file.write(b"data")
+        assert Path(f"/proc/self/fd/{file.fileno()}").read_bytes() == b"data"
+        assert not os.get_inheritable(file.fileno())
+
+
+def test_a_pidfd_delivers_a_signal_and_reports_the_end() -> None:
+    with subprocess.Popen(["sleep", "100"]) as process:
+        pidfd = system_calls.pidfd_open(process.pid)
+        system_calls.pidfd_send_signal(pidfd, signal.SIGTERM)
+        assert select.select([pidfd], [], [], 100)[0] == [pidfd]
+    assert process.returncode == -signal.SIGTERM
+    with pytest.raises(ProcessLookupError):
+        system_calls.pidfd_send_signal(pidfd, signal.SIGTERM)
+    os.close(pidfd)
+
+
+@pytest.mark.parametrize("has_setsid", [True, False])
+def test_a_program_leads_a_new_session(has_setsid: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    spawn = os.posix_spawn
+
+    def spawn_without_setsid(*arguments: Any, setsid: bool = False, **options: Any) -> int:
+        if setsid:
+            raise NotImplementedError("posix_spawn: setsid unavailable on this platform")
+        return spawn(*arguments, **options)
+
+    if not has_setsid:
+        monkeypatch.setattr(os, "posix_spawn", spawn_without_setsid)
+    output = [(os.POSIX_SPAWN_OPEN, 1, str(tmp_path / "stat"), os.O_WRONLY | os.O_CREAT, 0o600)]
+    argv = [str(shutil.which("cat")), "/proc/self/stat"]
+    pid = system_calls.spawn_in_new_session(argv, {}, output, setsid=str(shutil.which("setsid")))
+    assert os.waitpid(pid, 0) == (pid, 0)
+    fields = (tmp_path / "stat").read_text().split()
+    assert (int(fields[0]), int(fields[5])) == (pid, pid)
+
+
+def test_no_other_module_uses_a_call_that_some_builds_lack() -> None:
+    optional = re.compile(
+        r"\b(os\.(memfd_create|MFD_\w+|pidfd_open|P_PIDFD|posix_spawnp?|eventfd\w*|splice|copy_file_range|getrandom"
+        r"|unshare|setns)|signal\.pidfd_send_signal)\b"
+    )
+    uses = [
+        f"{path}: {use[0]}"
+        for path in Path(minik8s.__file__).parent.rglob("*.py")
+        if path.name != "system_calls.py"
+        for use in optional.finditer(path.read_text())
+    ]
+    assert uses == [], "call it through kit.process.system_calls"
