@@ -85,7 +85,7 @@ ORDER = {
         affinity pod_info config devices * plugins queueing_hints extenders profile volume_binder device_binder
         node_results scheduling_attempts scheduler
     """,
-    "kit": "data time crypto net process rootless rpc spdy",
+    "kit": "linux data time crypto net process rootless rpc spdy",
     "kubectl": """
         connection manifests data_entries kustomize resource_arguments output
         * create attaching describers commands completion_words root click_command fork_server

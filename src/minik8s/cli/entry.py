@@ -2,7 +2,7 @@
 
 import sys
 
-from minik8s.kit.process.linux import unsupported_platform
+from minik8s.kit.linux.platforms import unsupported_platform
 
 
 def run() -> None:

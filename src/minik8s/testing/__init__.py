@@ -19,7 +19,7 @@ __all__ = ["Cluster", "sweep"]
 
 
 def __getattr__(name: str) -> object:
-    from minik8s.kit.process.linux import unsupported_platform
+    from minik8s.kit.linux.platforms import unsupported_platform
 
     if name in __all__ and (message := unsupported_platform()):
         raise ImportError(message)

@@ -9,7 +9,7 @@ import subprocess
 import threading
 from contextlib import suppress
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 from minik8s.kit.process.python import PYTHON
 
 

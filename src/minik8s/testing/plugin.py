@@ -169,7 +169,7 @@ def _write_page(directory: str, item: pytest.Item, error: str, cluster: "FaultIn
 def _cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection":
     from pathlib import Path
 
-    from minik8s.kit.process.linux import unsupported_platform
+    from minik8s.kit.linux.platforms import unsupported_platform
 
     if message := unsupported_platform():
         raise pytest.fail.Exception(message, pytrace=False)

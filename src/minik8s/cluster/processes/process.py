@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 from minik8s.kit.time.clock import SystemClock
 
 # Positions in /proc/PID/stat after the name, which may contain spaces and parentheses.

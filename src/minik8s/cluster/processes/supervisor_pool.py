@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from minik8s.cluster.processes.start import start
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 
 LOCK_FILE = "supervisor.lock"  # held while a supervisor runs the cluster
 FIRST_IMPORTS = (

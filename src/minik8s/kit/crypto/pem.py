@@ -3,7 +3,7 @@
 import os
 import ssl
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 
 
 def use_in_memory_certificate(context: ssl.SSLContext, pem: bytes) -> None:

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from minik8s.kit.process.system_calls import call
+from minik8s.kit.linux.system_calls import call
 
 T = TypeVar("T")
 

@@ -13,7 +13,8 @@ import tempfile
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import Callable, Collection, Iterator
 
-from minik8s.kit.process import kernel, system_calls
+from minik8s.kit.linux import system_calls
+from minik8s.kit.process import kernel
 from minik8s.kit.process.log import get_logger
 from minik8s.node.ingress.nginx.configuration import NginxConfiguration, with_files
 

@@ -16,7 +16,7 @@ from typing import IO, Any
 
 import msgspec
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import signal_guard, terminal
 from minik8s.node.runtime.engines.kill import kill_command, kill_group, parent
 from minik8s.node.runtime.engines.pipes import PipeReader, PipeWriter, readable

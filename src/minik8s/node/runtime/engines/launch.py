@@ -6,7 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import shim
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.engine import Exit, ProgramStartError

@@ -31,7 +31,7 @@ from typing import IO, Any
 
 import msgspec
 
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 from minik8s.node.runtime.engines import signal_guard, terminal
 from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.errors import failed

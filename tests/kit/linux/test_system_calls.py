@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 import minik8s
-from minik8s.kit.process import system_calls
+from minik8s.kit.linux import system_calls
 
 
 def test_a_file_in_memory_keeps_its_data_and_is_not_inherited() -> None:
@@ -63,4 +63,4 @@ def test_no_other_module_uses_a_call_that_some_builds_lack() -> None:
         if path.name != "system_calls.py"
         for use in optional.finditer(path.read_text())
     ]
-    assert uses == [], "call it through kit.process.system_calls"
+    assert uses == [], "call it through kit.linux.system_calls"
