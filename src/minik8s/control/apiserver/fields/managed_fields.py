@@ -15,6 +15,7 @@ from minik8s.control.apiserver.fields.field_set import FieldSet, difference, uni
 from minik8s.control.apiserver.fields.topology import IDENTITY, Comparison, MissingListKey, ObjectFields
 from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.document_result_cache import DocumentResultCache
+from minik8s.kit.data.tree import is_same
 
 UPDATE, APPLY = "Update", "Apply"
 UPDATERS_MAX = 10  # as upstream; fields of older updaters move to _ANCIENT
@@ -149,6 +150,25 @@ def after_update(
     if after:
         kept.append(writer.entry(after, now if taken or mine is None else mine.get("time"), before))
     return ordered(_capped(kept))
+
+
+def keep_times_if_unchanged(new: Document, old: Document) -> None:
+    """Gives `new` the entries of `old`, if the two objects differ in nothing but the times of their entries.
+
+    Entries are computed before fields are dropped, defaulted, converted and admitted, so they may record a change that
+    does not happen. As upstream's IgnoreManagedFieldsTimestampsTransformer.
+    """
+    entries, old_entries = new["metadata"].get("managedFields"), old["metadata"].get("managedFields")
+    if not entries or not old_entries or len(entries) != len(old_entries):
+        return
+    restored = new | {"metadata": new["metadata"] | {"managedFields": old_entries}}
+    if restored == old and _without_times(entries) == _without_times(old_entries) and is_same(restored, old):
+        new["metadata"]["managedFields"] = old_entries
+
+
+def _without_times(entries: list[Entry]) -> list[Entry]:
+    """Returns the entries without their times, in an order that does not depend on them."""
+    return ordered([entry | {"time": None} for entry in entries])
 
 
 def _fields_of_new(new: Document, terms: FieldContext) -> FieldSet:

@@ -129,9 +129,12 @@ def _shown(value: Any) -> str:
 
 
 def merge(node: Node, live: Any, config: Any) -> Any:
-    """Merges `config` into `live`. The result shares data with both."""
+    """Merges `config` into `live`. The result shares data with both.
+
+    As upstream, a null or an empty list replaces only a value that is owned as a whole.
+    """
     if config is None:
-        return live
+        return None if isinstance(node, Leaf) or not live or not isinstance(live, dict | list) else live
     if isinstance(node, Deduced):
         node = ANYTHING
     if isinstance(node, ObjectFields) and isinstance(live, dict) and isinstance(config, dict):
@@ -139,7 +142,7 @@ def merge(node: Node, live: Any, config: Any) -> Any:
         for name, item in config.items():
             merged[name] = merge(node.below(name), live[name], item) if name in live else item
         return merged
-    if isinstance(node, ListFields) and isinstance(live, list) and isinstance(config, list) and live and config:
+    if isinstance(node, ListFields) and isinstance(live, list) and isinstance(config, list) and live:
         return _merge_items(node, live, config)
     return config
 

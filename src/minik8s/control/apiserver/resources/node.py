@@ -86,16 +86,14 @@ def _kernel(info: Document) -> str:
 
 def _default(node: Document) -> None:
     _settle_ranges(node.setdefault("spec", {}))
-    status = node.setdefault("status", {})
-    # Structs that Go encodes even if they are empty.
-    status.setdefault("daemonEndpoints", {"kubeletEndpoint": {"Port": 0}})
-    status.setdefault("nodeInfo", dict.fromkeys(_NODE_INFO, ""))
     _default_status(node, node)
 
 
 def _default_status(new: Document, old: Document) -> None:
-    """Sets the default of allocatable, which is capacity."""
-    status = new.get("status", {})
+    """Sets the structs that Go encodes even if they are empty, and the default of allocatable, which is capacity."""
+    status = new.setdefault("status", {})
+    status.setdefault("daemonEndpoints", {"kubeletEndpoint": {"Port": 0}})
+    status.setdefault("nodeInfo", dict.fromkeys(_NODE_INFO, ""))
     if "capacity" in status:
         status.setdefault("allocatable", dict(status["capacity"]))
 

@@ -21,7 +21,7 @@ from minik8s.api.request import Response
 from minik8s.api.request_filter import add_revision
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.background_processing import offload
-from minik8s.control.apiserver.fields import ownership
+from minik8s.control.apiserver.fields import managed_fields, ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request import delete_options, options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
@@ -294,6 +294,7 @@ class Pipeline:
         self, call: WriteCall, stored: StoredObject, old: Document, new: Document, admitted: AdmissionAttributes
     ) -> Response:
         """Replaces `stored` by `new`; does not write if they are equal."""
+        managed_fields.keep_times_if_unchanged(new, old)
         if stored.is_current and is_same(new, old):
             return await self._attempts.unchanged(call, stored)
         async with self._gate.charge(new, admitted) as also_write:
