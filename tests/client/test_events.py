@@ -10,7 +10,7 @@ from minik8s.api.rbac_v1 import CLUSTERROLES
 from minik8s.client.client import Client
 from minik8s.client.events import NORMAL, QUEUE_MAX, WARNING, EventRecorder
 from minik8s.kit.time.clock import LoopClock
-from tests.control.apiserver.harness import ADMIN, local_api
+from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 
@@ -64,7 +64,7 @@ def test_an_object_has_a_budget_and_a_full_queue_drops():
             recorder = EventRecorder(client, "me", clock=LoopClock())
             obj = await _about(client)
             for number in range(QUEUE_MAX + 10):
-                recorder.event(obj, NORMAL, "Busy", str(number))
+                recorder.event(obj, NORMAL, f"Busy{number}", "")
             assert recorder.dropped == 10
             task = asyncio.ensure_future(recorder.run())
             await asyncio.sleep(1)
@@ -78,6 +78,34 @@ def test_an_object_has_a_budget_and_a_full_queue_drops():
     run(main())
 
 
+def test_similar_events_are_combined_and_do_not_use_the_budget_of_warnings():
+    async def main():
+        async with local_api(clock=LoopClock()) as api:
+            client = Client(api.as_user(ADMIN), field_manager="test")
+            recorder = EventRecorder(client, "me", clock=LoopClock())
+            obj = await _about(client)
+
+            async def record(type_, reason, *messages):
+                for message in messages:
+                    recorder.event(obj, type_, reason, message)
+                await asyncio.sleep(1)
+                events = (await client.list(EVENTS, namespace="default")).items
+                return [(each.message, each.count) for each in events if each.reason == reason]
+
+            async with running(recorder.run()):
+                first = [(f"pod {number}", 1) for number in range(9)]
+                created = await record(NORMAL, "Created", *(f"pod {number}" for number in range(30)))
+                assert created == [*first, ("(combined from similar events): pod 24", 16)]
+                assert await record(WARNING, "Failed", "quota") == [("quota", 1)]
+                await asyncio.sleep(301)
+                created = await record(NORMAL, "Created", "pod 30")
+                assert created == [*first, ("(combined from similar events): pod 30", 22)]
+                await asyncio.sleep(601)
+                assert await record(NORMAL, "Created", "pod 31") == [*created, ("pod 31", 1)]
+
+    run(main())
+
+
 def test_what_cannot_be_written_is_given_up_and_the_rest_goes_on():
     async def main():
         async with local_api(clock=LoopClock()) as api:
@@ -87,7 +115,7 @@ def test_what_cannot_be_written_is_given_up_and_the_rest_goes_on():
             task = asyncio.ensure_future(recorder.run())
             obj = await _about(client)
             for number in range(20):
-                recorder.event(obj, NORMAL, "Busy", str(number))
+                recorder.event(obj, NORMAL, f"Busy{number}", "")
             await asyncio.sleep(5)
             assert 3 < len((await client.list(EVENTS, namespace="default")).items) < 17
             assert not task.done()

@@ -1,0 +1,100 @@
+"""Decides which Event object records an event, and whether it is written. As client-go's EventCorrelator.
+
+Called by `events`. An equal event increases the count of the existing Event. Events that differ only in their message
+share one Event from the tenth message on, until there has been none for 10 minutes. Each object may cause 25 writes of
+each type at once, and then one every 5 minutes; events beyond that are counted, and show in the next write.
+"""
+
+from collections import OrderedDict
+from dataclasses import dataclass, replace
+from typing import TypeVar
+
+from minik8s.api.names import dns_subdomain_faults
+from minik8s.kit.time.clock import Clock, timestamp
+
+_REMEMBERED_MAX = 4096
+_BURST = 25.0
+_REFILL_PER_S = 1 / 300
+_SIMILAR_MAX = 10
+_SIMILAR_FOR_S = 600.0
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class EventKey:
+    """The fields that identify an Event. Equal events increase the count of one Event object."""
+
+    api_version: str
+    kind: str
+    namespace: str
+    name: str
+    uid: str
+    type: str
+    reason: str
+    message: str
+    component: str
+    field_path: str = ""  # of the object's part that the event is about
+
+
+@dataclass(frozen=True, slots=True)
+class CorrelatedEvent:
+    """The state of the Event object that records an event."""
+
+    name: str
+    message: str
+    count: int
+    first_timestamp: str
+
+
+class EventCorrelator:
+    """Remembers the recent events of one recorder."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._messages: OrderedDict[EventKey, tuple[list[str], float]] = OrderedDict()  # of similar events; last time
+        self._events: OrderedDict[EventKey, CorrelatedEvent] = OrderedDict()
+        self._budgets: OrderedDict[EventKey, tuple[float, float]] = OrderedDict()  # tokens, and their time
+        self._number = 0
+
+    def correlate(self, key: EventKey) -> CorrelatedEvent | None:
+        """Counts an event. Returns the Event to write, or None if the budget of its object is used up."""
+        now_s = self._clock.monotonic_s()
+        similar, message = replace(key, message="", field_path=""), key.message
+        if self._is_combined(similar, message, now_s):
+            key, message = similar, f"(combined from similar events): {message}"
+        if last := self._events.get(key):
+            event = CorrelatedEvent(last.name, message, last.count + 1, last.first_timestamp)
+        else:
+            event = CorrelatedEvent(self._new_name(key.name), message, 1, timestamp(self._clock))
+        _remember(self._events, key, event)
+        return event if self._take_token(replace(similar, reason=""), now_s) else None
+
+    def _is_combined(self, similar: EventKey, message: str, now_s: float) -> bool:
+        messages, last_s = self._messages.get(similar, ([], now_s))
+        if now_s - last_s > _SIMILAR_FOR_S:
+            messages = []
+        if message not in messages:
+            messages = [*messages, message]
+        _remember(self._messages, similar, (messages[1 - _SIMILAR_MAX :], now_s))
+        return len(messages) >= _SIMILAR_MAX
+
+    def _take_token(self, source: EventKey, now_s: float) -> bool:
+        tokens, at_s = self._budgets.get(source, (_BURST, now_s))
+        tokens = min(_BURST, tokens + (now_s - at_s) * _REFILL_PER_S)
+        _remember(self._budgets, source, (tokens - 1 if tokens >= 1 else tokens, now_s))
+        return tokens >= 1
+
+    def _new_name(self, object_name: str) -> str:
+        # As upstream, the name contains the time to be unique. Two events at the same time need different names, too.
+        self._number = max(self._number + 1, int(self._clock.now_s() * 1e9))
+        name = f"{object_name}.{self._number:x}"
+        # The object's name may be too long, or not allowed here (a role).
+        return f"event.{self._number:x}" if dns_subdomain_faults(name) else name
+
+
+def _remember(cache: OrderedDict[EventKey, T], key: EventKey, value: T) -> None:
+    cache[key] = value
+    cache.move_to_end(key)
+    if len(cache) > _REMEMBERED_MAX:
+        cache.popitem(last=False)
