@@ -8,7 +8,6 @@ volume of the service account's token has the same name in all of them. Never wr
 """
 
 import re
-import sys
 from collections.abc import Callable
 from functools import lru_cache
 from typing import Any
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import PODS, ContainerStatus, HostIP, Pod, PodCondition, PodSpec, PodStatus
 from minik8s.api.decoding import reader
 from minik8s.api.meta_v1 import ObjectMeta, OwnerReference
+from minik8s.kit.data.shared_strings import shared
 
 # How many different texts of each part are remembered. Beyond that, the least recently used one is no longer shared.
 _TEXTS_MAX = 1024
@@ -99,15 +99,15 @@ def _metadata(meta: Any) -> Any:
     meta.labels = _labels(bytes(meta.labels))
     meta.annotations = _annotations(bytes(meta.annotations))
     meta.ownerReferences = _owners(bytes(meta.ownerReferences))
-    meta.namespace = meta.namespace and sys.intern(meta.namespace)
-    meta.generateName = meta.generateName and sys.intern(meta.generateName)
+    meta.namespace = meta.namespace and shared(meta.namespace)
+    meta.generateName = meta.generateName and shared(meta.generateName)
     return meta
 
 
 def _status(status: Any) -> Any:
     status.conditions = _conditions(bytes(status.conditions))
     status.hostIPs = _host_ips(bytes(status.hostIPs))
-    status.phase = status.phase and sys.intern(status.phase)
+    status.phase = status.phase and shared(status.phase)
     return status
 
 
@@ -118,5 +118,5 @@ def _spec(text: bytes) -> PodSpec:
     if text.count(b'"nodeName":') == 1 and (node := _NODE_NAME.search(text)):
         spec: PodSpec = _template(text.replace(node[0], b'"nodeName":"%s"' % _SOME_NODE.encode()))
         if spec.nodeName == _SOME_NODE:
-            return replace(spec, nodeName=sys.intern(node[1].decode()))
+            return replace(spec, nodeName=shared(node[1].decode()))
     return _template(text)

@@ -5,7 +5,6 @@ Only `watch_cache` modifies it. It is read by `reader`, and by components of the
 
 from collections import deque
 from collections.abc import Iterable, Mapping
-from sys import intern
 
 import msgspec
 from sortedcontainers import SortedDict
@@ -15,6 +14,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.reads.watchers import CachedObject, ObjectChange, WatcherIndex
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.stored_object import splice
+from minik8s.kit.data.shared_strings import shared
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -141,9 +141,9 @@ def entry_of(
     try:
         body = splice(value, revision)
         document = _decode_json(body)
-        fields = {"metadata.name": name, "metadata.namespace": namespace} | resource.fields(document)
+        fields = {"metadata.name": name} | _shared({"metadata.namespace": namespace} | resource.fields(document))
         labels = _shared(document["metadata"].get("labels") or {})
-        return CachedObject(intern(namespace), name, labels, _shared(fields), body, revision, created, version)
+        return CachedObject(shared(namespace), name, labels, fields, body, revision, created, version)
     except (ValueError, KeyError, msgspec.DecodeError) as error:
         log.error("ignoring an invalid object in the store", kind=resource.kind, key=key, error=str(error))
         return None
@@ -151,4 +151,4 @@ def entry_of(
 
 def _shared(texts: Mapping[str, str]) -> dict[str, str]:
     """Returns the same labels or fields with shared strings, because thousands of objects have equal ones."""
-    return {intern(key): intern(value) if type(value) is str else value for key, value in texts.items()}
+    return {shared(key): shared(value) if type(value) is str else value for key, value in texts.items()}
