@@ -95,3 +95,32 @@ def test_a_resource_claim_uses_devices_of_its_classes():
     }
     assert quota_usage.is_about(*kind, f"gpu.{devices}")
     assert not quota_usage.is_about("pods", "", f"gpu.{devices}")
+
+
+def test_containers_need_no_resources_if_the_pod_has_some():
+    spec = {"containers": [{"name": "c"}]}
+    assert quota_usage.missing_resources({"spec": spec}, ["requests.cpu"]) == "requests.cpu for: c"
+    spec["resources"] = {"limits": {"memory": "1Gi"}}
+    assert quota_usage.missing_resources({"spec": spec}, ["requests.cpu"]) == ""
+
+
+@pytest.mark.parametrize(
+    ("desired", "actual", "allocated", "reason", "requests", "limits"),
+    [
+        ("1", "2", "2", "", "2", "2"),
+        ("1", "1", "3", "", "3", "1"),
+        ("4", "2", "2", "Deferred", "4", "4"),
+        ("4", "2", "2", "Infeasible", "2", "2"),
+    ],
+)
+def test_a_resized_pod_counts_with_the_larger_amount(desired, actual, allocated, reason, requests, limits):
+    def container(cpu):
+        return {"name": "c", "resources": {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}}
+
+    status = {
+        "containerStatuses": [container(actual) | {"allocatedResources": {"cpu": allocated}}],
+        "conditions": [{"type": "PodResizePending", "reason": reason}] if reason else [],
+    }
+    pod = {"metadata": {}, "spec": {"containers": [container(desired)]}, "status": status}
+    used = quota_usage.usage("pods", "", pod, now_s=0)
+    assert (used["requests.cpu"], used["limits.cpu"]) == (requests, limits)

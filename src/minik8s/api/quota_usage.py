@@ -90,9 +90,15 @@ def scopes(quota: Document, plural: str, group: str, document: Document) -> list
 
 
 def missing_resources(document: Document, limited: Iterable[str]) -> str:
-    """The resources that a pod's containers lack although a quota requires them, in upstream's format; "" if none."""
+    """The resources that a pod's containers lack although a quota requires them, in upstream's format; "" if none.
+
+    As upstream, containers need none if the pod has resources at pod level.
+    """
     missing: dict[str, set[str]] = {}
     spec = document.get("spec") or {}
+    whole = spec.get("resources") or {}
+    if any(resource_lists.is_of_pods(name) for part in ("requests", "limits") for name in whole.get(part) or ()):
+        return ""
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         resources = container.get("resources") or {}
         specified = _compute_usage(resources.get("requests") or {}, resources.get("limits") or {})
@@ -104,12 +110,45 @@ def missing_resources(document: Document, limited: Iterable[str]) -> str:
 def _pod_usage(pod: Document, now_s: float) -> Amounts:
     if not _is_charged(pod, now_s):
         return {}
-    spec = pod.get("spec") or {}
+    spec = _effective_spec(pod)
     overhead = spec.get("overhead") or {}
     requests = resource_lists.add(resource_lists.pod_amounts(spec, "requests"), overhead)
     limits = resource_lists.pod_amounts(spec, "limits")
     limits = resource_lists.add(limits, resource_lists.only(overhead, limits))
     return {"pods": "1"} | _compute_usage(requests, limits)
+
+
+def _effective_spec(pod: Document) -> Document:
+    """Returns the spec of a pod with the resources that its containers hold, as upstream's UseStatusResources.
+
+    During a resize the larger amount counts. If the resize is infeasible, the status alone counts.
+    """
+    spec, status = pod.get("spec") or {}, pod.get("status") or {}
+    reported = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    statuses = {each.get("name"): each for each in reported if each.get("resources") is not None}
+    if not statuses:
+        return spec
+    reasons = [each.get("reason") for each in status.get("conditions") or () if each.get("type") == "PodResizePending"]
+
+    def effective(container: Document) -> Document:
+        if (held := statuses.get(container.get("name"))) is None:
+            return container
+        desired = {} if "Infeasible" in reasons else container.get("resources") or {}
+        requests, limits = (
+            resource_lists.largest(desired.get(part) or {}, held["resources"].get(part) or {})
+            for part in ("requests", "limits")
+        )
+        requests = resource_lists.largest(requests, held.get("allocatedResources") or {})
+        return {**container, "resources": {"requests": requests, "limits": limits}}
+
+    return {
+        **spec,
+        "containers": [effective(each) for each in spec.get("containers") or ()],
+        "initContainers": [
+            effective(each) if each.get("restartPolicy") == "Always" else each
+            for each in spec.get("initContainers") or ()
+        ],
+    }
 
 
 def _is_charged(pod: Document, now_s: float) -> bool:

@@ -46,6 +46,32 @@ async def test_the_controller_counts_what_is_there_and_gives_back_what_goes():
 
 
 @scenario
+async def test_a_resize_frees_quota_when_the_node_has_done_it():
+    def cpu(amount):
+        return {"resources": {"requests": {"cpu": amount}}}
+
+    async def is_used(amount):
+        return (await made.get("resourcequotas", "q")).get("status", {}).get("used", {}).get("cpu") == amount
+
+    async def report(amount):
+        status = {"name": "a", "image": "i", "imageID": "", "ready": True, "restartCount": 0} | cpu(amount)
+        await made.patch("pods", "small", {"status": {"containerStatuses": [status]}}, subresource="status")
+
+    async with cluster() as made, controllers(made.core.api, ResourceQuotaController):
+        await made.create("pods", pod("small", asks({"cpu": "1"})))
+        await report("2")
+        await made.create("resourcequotas", {"metadata": {"name": "q"}, "spec": {"hard": {"cpu": "9"}}})
+        await until(lambda: is_used("2"))
+        await report("1")
+        await until(lambda: is_used("1"))
+        await made.core.cache.reach(await made.core.registry.current_revision(), 5)
+        await made.create("pods", pod("whole", **cpu("4")))
+        await until(lambda: is_used("5"))
+        await made.patch("pods", "whole", {"spec": cpu("3")}, subresource="resize")
+        await until(lambda: is_used("4"))
+
+
+@scenario
 async def test_custom_objects_are_counted_too():
     names = {"plural": "gadgets", "singular": "gadget", "kind": "Gadget", "listKind": "GadgetList"}
     schema = {"openAPIV3Schema": {"type": "object"}}

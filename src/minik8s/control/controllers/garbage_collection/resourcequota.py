@@ -104,18 +104,26 @@ def _counted_parts(item: Any) -> Any:
     """The parts of an object that decide what it counts, and in which scopes."""
     match item:
         case Pod():
-            meta, spec, status = item.metadata, item.spec, item.status
-            containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
-            return (
-                [(container.resources, container.restartPolicy) for container in containers],
-                spec and (len(spec.containers or ()), spec.resources, spec.overhead, spec.activeDeadlineSeconds),
-                spec and (spec.priorityClassName, spec.affinity),
-                status and status.phase,
-                (meta.deletionTimestamp, meta.deletionGracePeriodSeconds),
-            )
+            return _counted_parts_of_pod(item)
         case Service() | PersistentVolumeClaim() | ResourceClaim():
             return item
     return None  # Objects of other kinds only count as one.
+
+
+def _counted_parts_of_pod(pod: Pod) -> tuple[Any, ...]:
+    meta, spec, status = pod.metadata, pod.spec, pod.status
+    containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
+    statuses = [*(status.containerStatuses or ()), *(status.initContainerStatuses or ())] if status else []
+    conditions = (status and status.conditions) or ()
+    return (
+        [(container.name, container.resources, container.restartPolicy) for container in containers],
+        spec and (len(spec.containers or ()), spec.resources, spec.overhead, spec.activeDeadlineSeconds),
+        spec and (spec.priorityClassName, spec.affinity),
+        [(each.name, each.resources, each.allocatedResources) for each in statuses if each.resources is not None],
+        [condition.reason for condition in conditions if condition.type == "PodResizePending"],
+        status and (status.phase in ("Failed", "Succeeded"), status.extendedResourceClaimStatus),
+        (meta.deletionTimestamp, meta.deletionGracePeriodSeconds),
+    )
 
 
 class ResourceQuotaController:
@@ -213,25 +221,12 @@ def _can_free_quota(type_: str, old: Any, new: Any) -> bool:
         return type_ == "DELETED"
     match new:
         case Pod():
-            return _charged_parts(old) != _charged_parts(new)
+            return _counted_parts_of_pod(old) != _counted_parts_of_pod(new)
         case PersistentVolumeClaim():
             return _claimed_parts(old) != _claimed_parts(new)
         case Service():
             return bool(old.spec != new.spec)
     return False
-
-
-def _charged_parts(pod: Pod) -> tuple[Any, ...]:
-    """The parts of a pod that decide what it counts."""
-    spec, status = pod.spec, pod.status
-    containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
-    return (
-        status and status.phase in ("Failed", "Succeeded"),
-        status and status.extendedResourceClaimStatus,
-        pod.metadata.deletionTimestamp is None,
-        spec and spec.activeDeadlineSeconds,
-        [container.resources for container in containers],
-    )
 
 
 def _claimed_parts(claim: PersistentVolumeClaim) -> tuple[Any, ...]:
