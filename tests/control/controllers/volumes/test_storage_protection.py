@@ -41,7 +41,7 @@ def test_the_finalizer_stays_while_a_claim_is_used(finalizers, is_going, is_used
     ("spec", "phase", "is_used"),
     [
         ({"nodeName": "n", "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, "Running", True),
-        ({"nodeName": "n", "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, "Failed", False),
+        ({"nodeName": "n", "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, "Failed", True),
         ({"nodeName": "n", "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "d"}}]}, "Running", False),
         ({"volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]}, "Pending", False),
         ({"nodeName": "n", "volumes": [{"name": "c", "emptyDir": {}}]}, "Running", False),
@@ -49,7 +49,17 @@ def test_the_finalizer_stays_while_a_claim_is_used(finalizers, is_going, is_used
 )
 def test_who_uses_a_claim(spec, phase, is_used):
     document = {"metadata": {"name": "p"}, "spec": {"containers": []} | spec, "status": {"phase": phase}}
-    assert uses(msgspec.convert(document, Pod), "c") is is_used
+    claim = msgspec.convert({"metadata": {"name": "c"}}, PersistentVolumeClaim)
+    assert uses(msgspec.convert(document, Pod), claim) is is_used
+
+
+@pytest.mark.parametrize(("owner", "grace_s", "is_used"), [("u", 30, True), ("u", 0, False), ("other", 30, False)])
+def test_a_pod_uses_the_claim_of_its_ephemeral_volume_until_it_is_shut_down(owner, grace_s, is_used):
+    meta = {"name": "p", "uid": "u", "deletionTimestamp": at(0), "deletionGracePeriodSeconds": grace_s}
+    spec = {"containers": [], "nodeName": "n", "volumes": [{"name": "v", "ephemeral": {}}]}
+    reference = {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": owner, "controller": True}
+    claim = msgspec.convert({"metadata": {"name": "p-v", "ownerReferences": [reference]}}, PersistentVolumeClaim)
+    assert uses(msgspec.convert({"metadata": meta, "spec": spec}, Pod), claim) is is_used
 
 
 @scenario

@@ -2,8 +2,8 @@
 
 As upstream's pvc-protection, pv-protection and vac-protection controllers. The admission plugin
 StorageObjectInUseProtection adds a finalizer to each new object, and these controllers remove it. A claim is in use
-while a scheduled, unfinished pod names it; a volume while it is bound; a class while a volume or claim has or requests
-it. Objects without the finalizer get it again, unless they are being deleted.
+while a scheduled pod names it, even a finished one; a volume while it is bound; a class while a volume or claim has or
+requests it. Objects without the finalizer get it again, unless they are being deleted.
 """
 
 from collections.abc import Iterable
@@ -22,7 +22,6 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of, split_key
 from minik8s.api.storage_v1 import VOLUMEATTRIBUTESCLASSES
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.shared import pods as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
@@ -30,10 +29,20 @@ VOLUME_FINALIZER = "kubernetes.io/pv-protection"
 CLASS_FINALIZER = "kubernetes.io/vac-protection"
 
 
-def uses(pod: Pod, claim: str) -> bool:
-    """Whether a pod uses a claim of its namespace. An unscheduled pod does not: it can no longer start."""
-    is_placed = bool(pod.spec and pod.spec.nodeName)
-    return is_placed and pod_rules.phase(pod) not in ("Succeeded", "Failed") and claim in _names(pod)
+def uses(pod: Pod, claim: PersistentVolumeClaim) -> bool:
+    """Whether a pod keeps a claim of its namespace from being removed. An unscheduled pod does not: it cannot start.
+
+    The claim of an ephemeral volume is released when the kubelet is done with the pod, as the pod may wait for it.
+    """
+    assert pod.metadata is not None and claim.metadata is not None
+    if not (pod.spec and pod.spec.nodeName):
+        return False
+    is_shut_down = pod.metadata.deletionTimestamp is not None and pod.metadata.deletionGracePeriodSeconds == 0
+    return any(
+        not each.is_own or not (is_shut_down or volume_matching.ownership_error(pod, claim))
+        for each in volume_matching.of_pod(pod)
+        if each.name == claim.metadata.name
+    )
 
 
 def change(obj: Any, finalizer: str, *, is_used: bool) -> list[str] | None:
@@ -64,15 +73,15 @@ class ClaimProtectionController:
         claim = self._claims.get(key)
         if claim is None:
             return None
-        namespace, name = split_key(key)
-        is_used = any(uses(pod, name) for pod in self._pods.by_index("claim", key))
+        namespace, _ = split_key(key)
+        is_used = any(uses(pod, claim) for pod in self._pods.by_index("claim", key))
         patch = change(claim, CLAIM_FINALIZER, is_used=is_used)
         if patch is None:
             return None
         if claim.metadata.deletionTimestamp is not None:
             # A running pod would lose its data, and the cache may be stale: list the pods from the server.
             live = (await self._client.list(PODS, namespace=namespace)).items
-            if any(uses(pod, name) for pod in live):
+            if any(uses(pod, claim) for pod in live):
                 return None
         await _write(writes, PERSISTENTVOLUMECLAIMS, claim, patch)
         return None
@@ -149,10 +158,6 @@ def _class_names(user: PersistentVolume | PersistentVolumeClaim) -> list[str]:
 def _claim_keys(pod: Pod) -> list[str]:
     assert pod.metadata is not None
     return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.of_pod(pod)]
-
-
-def _names(pod: Pod) -> list[str]:
-    return [claim.name for claim in volume_matching.of_pod(pod)]
 
 
 async def _write(writes: Writes, kind: Kind[Any], obj: Any, finalizers: list[str]) -> None:
