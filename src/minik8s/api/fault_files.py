@@ -33,9 +33,13 @@ class FaultFile:
     hits: list[RequestSummary] = field(default_factory=list)
     _read: int = 0  # number of bytes read from the list of requests
 
-    def strike(self, request: Request, user: str) -> bool:
-        """Whether the fault hits this request. The request is recorded; without a record it is not hit."""
-        if not self.fault.matches(request, user) or not is_held(self.path):
+    def strike(self, request: Request, user: str, impersonator: str = "") -> bool:
+        """Whether the fault hits this request. The request is recorded; without a record it is not hit.
+
+        An impersonated request belongs to both users: a program does not escape its faults by acting as another user.
+        """
+        is_match = any(self.fault.matches(request, each) for each in {user, impersonator or user})
+        if not is_match or not is_held(self.path):
             return False
         with contextlib.suppress(OSError), self.requests.open("r+b", buffering=0) as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)
@@ -82,11 +86,11 @@ class FaultDirectory:
         self._path = path
         self._entries: dict[str, FaultFile] = {}
 
-    def strike(self, request: Request, user: str) -> list[Fault]:
+    def strike(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
         """Returns the faults that hit this request."""
         entries = ((name, self._entries.get(name) or _load(self._path / name)) for name in self._names())
         self._entries = {name: entry for name, entry in entries if entry}
-        return [entry.fault for entry in self._entries.values() if entry.strike(request, user)]
+        return [entry.fault for entry in self._entries.values() if entry.strike(request, user, impersonator)]
 
     def _names(self) -> list[str]:
         try:

@@ -16,7 +16,7 @@ from minik8s.api.faults import Fault
 from minik8s.api.request import Request
 from minik8s.api.request_filter import RequestFilter
 from minik8s.control.apiserver.faults.handler import ConnectionCut, FaultyHandler
-from minik8s.control.apiserver.request.users import ADMIN
+from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.serving import MAPS, World
 from tests.waiting import until
@@ -189,3 +189,11 @@ def test_clients_meet_faults_over_http(tmp_path: Path) -> None:
             assert (await session.get(log)).status == 404
 
     story()
+
+
+@pytest.mark.parametrize(("user", "is_hit"), [(ADMIN.name, True), ("robot", True), ("other", False)])
+@scenario
+async def test_an_impersonated_request_is_hit_by_the_faults_of_both_users(tmp_path, user, is_hit):
+    faults = FaultyHandler(None, FaultDirectory(tmp_path), User("robot", impersonator=ADMIN))
+    with active_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
+        assert bool(await faults.begin(Request("list", "", "v1", "configmaps"))) is is_hit

@@ -69,7 +69,8 @@ class FaultyHandler:
 
         Raises StatusError, ConnectionCut.
         """
-        faults = self._faults.strike(request, self._user.name)
+        sender = self._user.impersonator or self._user
+        faults = self._faults.strike(request, self._user.name, sender.name)
         if faults:
             request.annotations[FAULT] = ",".join(fault.kind for fault in faults)
         for fault in faults:
