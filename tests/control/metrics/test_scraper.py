@@ -1,37 +1,46 @@
-"""When the metrics server reads the metrics of kubelets."""
+"""When the metrics server reads the metrics of kubelets; in virtual time."""
 
 import asyncio
 import ssl
 
-from minik8s.control.metrics.scraper import READ_S, Scraper
+import pytest
+
+from minik8s.control.metrics.scraper import Scraper
 from minik8s.control.metrics.usage import ResourceUsages
-from tests.clocks import HandClock
-from tests.control.apiserver.harness import running, scenario
-from tests.waiting import until
+from minik8s.kit.time.clock import LoopClock
+from tests.control.apiserver.harness import running
+from tests.sim.store.virtual_loop import run
 
 
 class _Scraper(Scraper):
-    """Counts the scrapes, and needs no kubelets."""
+    """Needs no kubelets: a scrape of `node_count` nodes takes a second."""
 
-    count = 0
+    node_count = 0
 
     async def _look(self, session):
-        self.count += 1
+        await asyncio.sleep(1)
+        self._nodes = self.node_count
         self._looks += 1
 
 
-@scenario
-async def test_kubelets_are_asked_only_while_somebody_reads_their_metrics():
-    clock = HandClock()
-    scraper = _Scraper(None, ResourceUsages(), tls=ssl.create_default_context(), resolution_s=0.001, clock=clock)
-    async with running(scraper.run()):
-        for _ in range(100):
-            await asyncio.sleep(0)
-        assert scraper.count == 0
-        await scraper.refresh()
-        assert scraper.count >= 2  # CPU usage is the difference of two scrapes.
-        clock.at_s += READ_S + 1
-        await until(lambda: not scraper._fresh.is_set())
-        before = scraper.count
-        await scraper.refresh()
-        assert scraper.count >= before + 2
+@pytest.mark.parametrize(("nodes", "idle_scrapes", "wait_s"), [(2, 100, 0), (250, 10, 0), (2500, 1, 1)])
+def test_a_reader_after_a_pause_waits_only_in_very_large_clusters(nodes, idle_scrapes, wait_s):
+    async def main():
+        clock = LoopClock()
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        scraper = _Scraper(None, ResourceUsages(), tls=tls, resolution_s=5, clock=clock)
+        scraper.node_count = nodes
+        async with running(scraper.run()):
+            await scraper.refresh()
+            assert scraper._looks == 2  # CPU usage is the difference of two scrapes.
+            await asyncio.sleep(202)
+            before = scraper._looks
+            await asyncio.sleep(500)
+            assert scraper._looks - before == idle_scrapes
+            before, started_s = scraper._looks, clock.monotonic_s()
+            await scraper.refresh()
+            assert clock.monotonic_s() - started_s == pytest.approx(wait_s)
+            await asyncio.sleep(50)
+            assert scraper._looks - before >= 9
+
+    run(main())

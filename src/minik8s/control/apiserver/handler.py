@@ -6,7 +6,6 @@ The result is a Response, a watch, or a StatusError.
 
 import asyncio
 import contextlib
-from collections import deque
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, Protocol
@@ -220,34 +219,19 @@ class Handler:
         await self._api.authorize(authz.of_request(self._user, replace(request, verb="create")))
 
     async def _delete_collection(self, resource: Resource, request: Request) -> Response:
-        """Deletes the objects of a list, several at a time. Objects that are already gone are skipped.
+        """Deletes the objects of a list in its order, as upstream. Objects that are already gone are skipped.
 
-        After the first other error, no further deletion begins.
+        After the first other error, no further object is deleted.
         """
         listed = await self._api.reader.list(resource, replace(request, body=b""))
-        waiting = deque(item.metadata for item in msgspec.json.decode(listed.body, type=_NamedList).items)
-        stored, failures = version_conversion.stored_version(resource), list[StatusError]()
-
-        async def delete_next() -> None:
-            meta = waiting.popleft()
-            single = replace(request, verb="delete", namespace=meta.namespace, name=meta.name)
+        stored = version_conversion.stored_version(resource)
+        for item in msgspec.json.decode(listed.body, type=_NamedList).items:
+            single = replace(request, verb="delete", namespace=item.metadata.namespace, name=item.metadata.name)
             try:
                 await self._api.pipeline.delete(WriteCall(self._user, stored, single, resource))
             except StatusError as error:
                 if error.reason != "NotFound":
-                    failures.append(error)
-
-        async def delete_rest() -> None:
-            while waiting and not failures:
-                await delete_next()
-
-        if waiting:
-            await delete_next()  # Alone, as invalid options would fail for all.
-        async with asyncio.TaskGroup() as tasks:
-            for _ in range(min(_DELETIONS_AT_ONCE, len(waiting))):
-                tasks.create_task(delete_rest())
-        if failures:
-            raise failures[0]
+                    raise
         return listed if listed.revision else Response(_encode(success()))
 
 
@@ -270,8 +254,6 @@ class _NamedList(msgspec.Struct):
     items: list[_Named]
 
 
-# The store writes concurrent deletions to its disk together.
-_DELETIONS_AT_ONCE = 16
 _encode = msgspec.json.Encoder().encode
 _STREAMS = frozenset({"attach", "exec", "portforward"})
 RBAC_GROUP = "rbac.authorization.k8s.io"

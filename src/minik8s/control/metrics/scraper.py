@@ -1,8 +1,9 @@
-"""Scrapes the resource metrics of every kubelet at an interval, while somebody reads them.
+"""Scrapes the resource metrics of every kubelet at an interval.
 
-The usage of a node is computed from two scrapes. After a kubelet failed to respond in time, its usage is unknown until
-two scrapes have succeeded. Without readers there are no scrapes, as they would be most of the work of an idle node. The
-first reader after a pause waits for two new ones, which follow each other closely.
+The usage of a node is computed from two scrapes, so the first two follow each other closely. After a kubelet failed to
+respond in time, its usage is unknown until two scrapes have succeeded. Without readers, the interval grows with the
+number of nodes, as scrapes would be most of the work of a large idle cluster. Readers get the last usage at once, as
+from metrics-server; they only wait if there is none of the last minute.
 """
 
 import asyncio
@@ -30,7 +31,10 @@ SOON_S = 1.0
 REFRESH_S = 3.0
 """How long a reader may wait for new scrapes."""
 READ_S = 60.0
-"""How long scrapes continue after the last reader."""
+"""How long scrapes keep their shortest interval after the last reader."""
+AGE_MAX_S = 60.0  # the default resolution of metrics-server
+IDLE_PER_NODE_S = 0.2
+"""The interval for each node while there are no readers."""
 AT_ONCE = 50  # concurrent requests to kubelets
 _ADDRESS_TYPES = ("InternalIP", "Hostname", "ExternalIP")
 
@@ -44,10 +48,12 @@ class Scraper:
     def __init__(
         self, client: Client, usages: ResourceUsages, *, tls: ssl.SSLContext, resolution_s: float, clock: Clock
     ) -> None:
-        self._looks = 0  # the number of scrapes since the last pause in which at least one kubelet responded
+        self._looks = 0  # the number of scrapes in which at least one kubelet responded
         self._read_at_s = -math.inf
+        self._scraped_at_s = -math.inf
+        self._nodes = 0
         self._wanted = asyncio.Event()
-        self._fresh = asyncio.Event()  # set while usage is up to date
+        self._fresh = asyncio.Event()  # set when a scrape has given usage
         self._slots = asyncio.Semaphore(AT_ONCE)
         self._client = client
         self._usages = usages
@@ -56,41 +62,44 @@ class Scraper:
         self._clock = clock
 
     async def refresh(self) -> None:
-        """Waits until usage is up to date, or until `REFRESH_S` have passed. Call it for each reader."""
+        """Waits for up to `REFRESH_S` if there is no recent usage. Call it for each reader."""
         self._read_at_s = self._clock.monotonic_s()
         self._wanted.set()
+        if self._read_at_s - self._scraped_at_s <= max(AGE_MAX_S, self._resolution_s + TIMEOUT_S):
+            return
+        self._fresh.clear()
         with suppress(TimeoutError):
             async with asyncio.timeout(REFRESH_S):
                 await self._fresh.wait()
 
     async def run(self) -> None:
-        """Scrapes all kubelets at an interval until cancelled. Pauses while nobody reads their usage."""
+        """Scrapes all kubelets at an interval until cancelled."""
         connector = aiohttp.TCPConnector(ssl=self._tls, limit=AT_ONCE, keepalive_timeout=2 * self._resolution_s)
         timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         async with open_session(connector, timeout=timeout) as session:
             while True:
                 started_s = self._clock.monotonic_s()
-                if started_s - self._read_at_s > READ_S:
-                    await self._pause()
-                    started_s = self._clock.monotonic_s()
                 try:
                     await self._look(session)
                 except StatusError as error:
                     log.warning("cannot list nodes", error=error.message)
                 if self._looks > 1:
+                    self._scraped_at_s = self._clock.monotonic_s()
                     self._fresh.set()
                 pause_s = self._resolution_s if self._looks > 1 else min(SOON_S, self._resolution_s)
                 await sleep(max(0.0, started_s + pause_s - self._clock.monotonic_s()))
+                if self._looks > 1 and self._clock.monotonic_s() - self._read_at_s > READ_S:
+                    await self._wait_for_reader(started_s + self._nodes * IDLE_PER_NODE_S)
 
-    async def _pause(self) -> None:
-        """Waits for the next reader."""
-        self._fresh.clear()
-        self._looks = 0
+    async def _wait_for_reader(self, until_s: float) -> None:
         self._wanted.clear()
-        await self._wanted.wait()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(until_s - self._clock.monotonic_s()):
+                await self._wanted.wait()
 
     async def _look(self, session: aiohttp.ClientSession) -> None:
         nodes = (await self._client.list(NODES)).items
+        self._nodes = len(nodes)
         self._usages.keep({node.metadata.name or "" for node in nodes if node.metadata})
         responded = await asyncio.gather(*(self._scrape_node(session, node) for node in nodes))
         self._looks += any(responded)

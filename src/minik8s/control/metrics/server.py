@@ -4,7 +4,7 @@
 
 Only front proxies (API servers) can connect, with a client certificate. They name the user in X-Remote-* headers, and a
 SubjectAccessReview decides whether the user may read. The server watches nothing: it lists nodes or pods when a request
-needs them, and reads the kubelets' metrics only while there are requests. So it costs an idle cluster nothing.
+needs them.
 """
 
 import asyncio

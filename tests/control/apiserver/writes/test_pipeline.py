@@ -243,20 +243,17 @@ async def test_a_collection_is_deleted_by_selector():
 
 
 @scenario
-async def test_a_collection_is_deleted_with_concurrent_writes_that_end_at_an_error():
+async def test_a_collection_is_deleted_in_the_order_of_names_up_to_the_first_error():
     async with local_api() as api:
-        client, delete, running, most = Client(api), api.pipeline.delete, set(), []
+        client, delete, deleted = Client(api), api.pipeline.delete, []
 
         async def counted(call):
+            for _ in range(60 - int(call.request.name[1:])):  # Concurrent deletions would end in the opposite order.
+                await asyncio.sleep(0)
             if call.request.name == "c20":
                 raise StatusError("Forbidden", "refused by a test")
-            running.add(call.request.name)
-            most.append(len(running))
-            try:
-                await asyncio.sleep(0)
-                return await delete(call)
-            finally:
-                running.remove(call.request.name)
+            deleted.append(call.request.name)
+            return await delete(call)
 
         for number in range(60):
             await client.create("configmaps", {"metadata": {"name": f"c{number:02}"}})
@@ -264,7 +261,7 @@ async def test_a_collection_is_deleted_with_concurrent_writes_that_end_at_an_err
         assert (await refused(client.call("deletecollection", "configmaps"))).message == "refused by a test"
         left = [item["metadata"]["name"] for item in (await client.call("list", "configmaps"))["items"]]
         assert left == [f"c{number:02}" for number in range(20, 60)]
-        assert max(most) > 1
+        assert deleted == [f"c{number:02}" for number in range(20)]
 
 
 @scenario

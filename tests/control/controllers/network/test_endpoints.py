@@ -1,6 +1,6 @@
 """A Service's Endpoints, by table; and that they come, settle and go on an apiserver."""
 
-import time
+import asyncio
 
 import pytest
 
@@ -8,9 +8,11 @@ from minik8s.api.core_v1 import ENDPOINTS, PODS, SERVICES, ContainerPort
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.control.controllers.network.endpoints import EndpointsController, subsets_of, truncate
+from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.factories import at, pod, service
 from tests.control.controllers.running import Recorder, controllers
+from tests.sim.store.virtual_loop import run
 from tests.waiting import until
 
 
@@ -97,28 +99,28 @@ async def test_endpoints_come_settle_and_go_with_their_service():
         await until(gone)
 
 
-@pytest.mark.slow
-@scenario
-async def test_many_addresses_are_not_written_once_per_pod():
-    async with local_api() as api, controllers(recorder := Recorder(api), EndpointsController):
-        client = Client(api.as_user(ADMIN), field_manager="test")
-        spec = {"selector": {"app": "web"}, "ports": [{"port": 80}]}
-        await client.create(SERVICES, {"metadata": {"name": "web"}, "spec": spec}, namespace="default")
-        began_s = 0.0
-        for number in range(141):
-            if number == 101:
-                began_s = time.monotonic()
-                recorder.requests.clear()
-            document = {"metadata": {"name": f"p{number}", "labels": {"app": "web"}}}
-            document["spec"] = {"containers": [{"name": "c", "image": "i"}]}
-            await client.create(PODS, document, namespace="default")
-            status = {"status": {"phase": "Running", "podIP": f"10.0.0.{number}"}}
-            await client.patch(PODS, f"p{number}", status, namespace="default", subresource="status")
+def test_a_large_service_follows_its_pods_closely_without_a_write_for_each():
+    async def main():
+        clock = LoopClock()
+        async with (
+            local_api(clock=clock) as api,
+            controllers(recorder := Recorder(api), EndpointsController, clock=clock),
+        ):
+            client = Client(api.as_user(ADMIN), field_manager="test")
+            spec = {"selector": {"app": "web"}, "ports": [{"port": 80}]}
+            for number in range(141):
+                if number == 101:
+                    await client.create(SERVICES, {"metadata": {"name": "web"}, "spec": spec}, namespace="default")
+                document = {"metadata": {"name": f"p{number}", "labels": {"app": "web"}}}
+                document["spec"] = {"containers": [{"name": "c", "image": "i"}]}
+                await client.create(PODS, document, namespace="default")
+                if number >= 101:  # The other pods only make the Service large.
+                    status = {"status": {"phase": "Running", "podIP": f"10.0.0.{number}"}}
+                    await client.patch(PODS, f"p{number}", status, namespace="default", subresource="status")
+                    await asyncio.sleep(0.005)
+            await asyncio.sleep(0.1)
+            (endpoints,) = (await client.list(ENDPOINTS, namespace="default")).items
+            assert len(endpoints.subsets[0].notReadyAddresses) == 40
+            assert len([one for one in recorder.requests if (one.resource, one.verb) == ("endpoints", "patch")]) < 10
 
-        async def has_all():
-            found = (await client.list(ENDPOINTS, namespace="default")).items
-            return found and len(found[0].subsets[0].notReadyAddresses) == 141
-
-        await until(has_all)
-        writes = [one for one in recorder.requests if one.resource == "endpoints" and one.verb == "patch"]
-        assert len(writes) <= time.monotonic() - began_s + 3
+    run(main())

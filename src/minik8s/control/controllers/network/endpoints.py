@@ -102,8 +102,7 @@ class EndpointsController:
         self._services = context.informer(SERVICES)
         self._pods = LabelIndex(context.informer(PODS))
         self._endpoints = context.informer(ENDPOINTS)
-        # Each write has all addresses, so large Services are written at most once a second.
-        self._pacing = Pacing(context.clock, pause_per_object_s=500e-6, pause_min_s=1.0)
+        self._pacing = Pacing(context.clock, pause_per_object_s=500e-6)
         index_selectors(self._services)
 
     def watches(self) -> Iterable[Watch]:
