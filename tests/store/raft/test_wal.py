@@ -55,6 +55,11 @@ def files(path):
     return sorted((path / "wal").glob("*.wal"))
 
 
+def forget_the_stop(path):
+    """Let the log look as if its process had been killed."""
+    (path / "wal/END").unlink()
+
+
 def killed(path, groups):
     """The bytes of a log whose process is killed, and where its frames end."""
     disk = segments(path)
@@ -64,6 +69,7 @@ def killed(path, groups):
         append(disk, journal)
     data = files(path)[0].read_bytes()
     disk.close()
+    forget_the_stop(path)
     return data, files(path)[0].stat().st_size
 
 
@@ -174,6 +180,7 @@ def test_segments_follow_one_another(tmp_path):
 
 def test_every_length_a_crash_can_leave_of_the_last_frame_is_cut_off(tmp_path):
     write(tmp_path, [[b"one"], [b"two"], [b"three" * 10]])
+    forget_the_stop(tmp_path)
     path = files(tmp_path)[0]
     whole = path.read_bytes()
     write(tmp_path / "before", [[b"one"], [b"two"]])
@@ -186,12 +193,56 @@ def test_every_length_a_crash_can_leave_of_the_last_frame_is_cut_off(tmp_path):
 
 def test_zeroed_sectors_at_the_end_are_a_torn_tail(tmp_path):
     write(tmp_path, [[b"one"], [b"x" * 2000]])
+    forget_the_stop(tmp_path)
     path = files(tmp_path)[0]
     data = path.read_bytes()
     path.write_bytes(data[:1024] + bytes(len(data) - 1024))
     assert commands(read(tmp_path)) == [b"one"]
     path.write_bytes(path.read_bytes() + bytes(4096))
     assert commands(read(tmp_path)) == [b"one"]
+
+
+def test_a_log_that_was_closed_is_refused_and_left_alone_if_its_end_is_missing(tmp_path):
+    write(tmp_path, [[b"one"], [b"two"]])
+    path = files(tmp_path)[0]
+    whole = path.read_bytes()
+    for size in range(len(whole)):
+        path.write_bytes(whole[:size])
+        with pytest.raises(LogCorrupt, match="frames when the member stopped"):
+            read(tmp_path)
+        assert path.stat().st_size == size
+
+
+@pytest.mark.parametrize("kept", [0, 1])
+def test_a_log_that_was_closed_is_refused_without_its_last_segments(tmp_path, kept):
+    write(tmp_path, [[b"one"], [b"two"]], segment_bytes=1)
+    for path in files(tmp_path)[kept:]:
+        path.unlink()
+    with pytest.raises(LogCorrupt, match="frames when the member stopped"):
+        read(tmp_path)
+
+
+def test_a_frame_that_is_torn_after_an_earlier_stop_is_removed(tmp_path):
+    write(tmp_path, [[b"one"]])
+    end = (tmp_path / "wal/END").read_bytes()
+    write(tmp_path, [[b"two"]])
+    path = files(tmp_path)[0]
+    path.write_bytes(path.read_bytes()[:-1])
+    for left in (end, end[:5], b""):  # The record of the stop can be torn, too.
+        (tmp_path / "wal/END").write_bytes(left)
+        assert commands(read(tmp_path)) == [b"one"]
+
+
+def test_the_names_that_lead_to_the_log_are_durable_before_the_first_write(tmp_path, monkeypatch):
+    synced = set()
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    data = tmp_path / "cluster/member"
+    read(data)
+    assert {path.stat().st_ino for path in (data, data.parent, tmp_path)} <= synced
+    write(data, [[b"one"]])
+    synced.clear()
+    read(data)
+    assert (data / "wal").stat().st_ino in synced
 
 
 def test_any_flipped_bit_refuses_to_start_and_says_where(tmp_path):

@@ -102,8 +102,9 @@ class LogCorrupt(StartError):
 
     def __init__(self, path: Path, offset: int, why: str) -> None:
         super().__init__(
-            f"{path}: corrupt at byte {offset}: {why}. Move the data directory away and let the member rejoin empty, "
-            f"or restore it from a backup"
+            f"{path}: corrupt at byte {offset}: {why}. If most members are healthy, replace this one: minik8s store "
+            "member remove NAME, then minik8s store member add. Otherwise restore a backup: minik8s down --delete, "
+            "then minik8s restore FILE (for a store that you started yourself: minik8s store snapshot restore)"
         )
         self.path = path
         self.offset = offset

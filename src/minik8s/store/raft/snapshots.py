@@ -124,6 +124,7 @@ class Snapshots:
         """Read the header of the newest snapshot, and delete incomplete files."""
         self.current = self.look()
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        sync_directory(self._directory.parent)
         for path in self._directory.glob("*.tmp*"):
             path.unlink()
         return self.current

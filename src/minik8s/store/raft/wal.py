@@ -13,6 +13,9 @@ calls them in a separate thread.
 
 A write that makes a file longer also has to sync the file's size and blocks. So such a write adds zeros, which the next
 frames overwrite. The zeros are removed when the segment is closed, or after a crash, like a torn frame.
+
+A log that is closed records the number of its last durable frame in DIR/wal/END. No later crash can remove that frame,
+so a log that ends before it is damaged. A log without that file is accepted.
 """
 
 import contextlib
@@ -41,6 +44,7 @@ from minik8s.store.raft.journal import State
 log = get_logger(__name__)
 
 FORMAT = 1
+_END_FILE = "END"
 _SECTOR_BYTES = 512
 _LOWEST_NUMBER = 1
 _ZEROS = bytes(64 << 10)
@@ -120,6 +124,8 @@ class LogSegments:
         self._zeros_end = 0
         self._highest: dict[int, int] = {}
         """The index of the last entry by number of the segment, oldest segment first. May be too high."""
+        self._last_appended = 0
+        """The number of the last frame that `append` has completed."""
         self._file: int | None = None
         self._lock: int | None = None
 
@@ -128,7 +134,10 @@ class LogSegments:
         try:
             self.directory.mkdir(parents=True, exist_ok=True, mode=0o700)
             self._take_lock()
-            return self._recover()
+            state = self._recover()
+            if self._is_synced:
+                self._sync_names()
+            return state
         except OSError as error:
             raise StartError(f"cannot use the data directory {self.directory}: {error.strerror}") from error
 
@@ -145,6 +154,7 @@ class LogSegments:
             if self._file is None or self._size_bytes >= self._segment_bytes:
                 self._start_segment(preamble)
             self._write(group)
+            self._last_appended = self._next_number - 1
             segment = self._next_segment - 1
             self._highest[segment] = max(self._highest.get(segment, 0), last_index)
         except OSError as error:
@@ -169,10 +179,40 @@ class LogSegments:
         if self._file is not None and self._zeros_end > self._size_bytes:
             with contextlib.suppress(OSError):  # The next start removes the zeros, too.
                 os.ftruncate(self._file, self._size_bytes)
+        if self._is_synced and self._last_appended:
+            with contextlib.suppress(OSError):  # A start ignores a file that is missing or incomplete.
+                self._write_end()
+            self._last_appended = 0
         for descriptor in (self._file, self._lock):
             if descriptor is not None:
                 os.close(descriptor)
         self._file = self._lock = None
+
+    def _write_end(self) -> None:
+        descriptor = os.open(self.directory / _END_FILE, self._flags | os.O_CREAT, 0o600)
+        try:
+            os.write(descriptor, frame(self._last_appended, b""))
+        finally:
+            os.close(descriptor)
+
+    def _check_end(self, path: Path, offset: int, last_number: int) -> None:
+        """Check that the log, which ends at `offset` of `path`, has all frames that it had when it was last closed.
+        Raises LogCorrupt."""
+        file = self.directory / _END_FILE
+        end = frame_at(file.read_bytes(), 0) if file.exists() else None
+        if end and last_number < end[0]:
+            why = f"the log had {end[0]} frames when the member stopped, and ends after {last_number}"
+            raise LogCorrupt(path, offset, f"{why} (if it is the only member, delete {file} to start with those)")
+
+    def _sync_names(self) -> None:
+        """Make the names of the segments durable, which a killed process may not have done, and for a new log those of
+        the directories that lead to it."""
+        sync_directory(self.directory)
+        if self.is_empty:
+            device = self.directory.stat().st_dev
+            for parent in self.directory.resolve().parents:
+                if parent.stat().st_dev == device and os.access(parent, os.R_OK | os.W_OK):
+                    sync_directory(parent)
 
     def _need_file(self) -> int:
         assert self._file is not None
@@ -224,6 +264,8 @@ class LogSegments:
         paths = sorted(self.directory.glob("*.wal"))
         first = _number_of(paths[0]) if paths else 1
         expected = _LOWEST_NUMBER if first == 1 else None
+        if not paths:
+            self._check_end(self.directory, 0, 0)
         for place, path in enumerate(paths):
             if path != self._path(first + place):
                 raise LogCorrupt(path, 0, f"segment {self._path(first + place).name} is missing")
@@ -231,6 +273,8 @@ class LogSegments:
             is_last = path == paths[-1]
             self._check_owner(path, data)
             frames, good = scan(path, data, expected=expected, is_last=is_last)
+            if is_last:
+                self._check_end(path, good, frames[-1][0] if frames else (expected or _LOWEST_NUMBER) - 1)
             if any(data[good:]):
                 log.warning(
                     "removed an incomplete frame at the end of the log",
