@@ -6,7 +6,7 @@ import socket
 import pytest
 import uvloop
 
-from minik8s.kit.net.bytestream import SocketStream, end_output
+from minik8s.kit.net.bytestream import SocketStream, end_output, send
 
 
 def test_tcp_finds_out_about_a_silent_peer():
@@ -39,6 +39,8 @@ def test_the_last_word_to_a_peer_that_is_gone_is_a_broken_connection():
         await asyncio.sleep(0)
         with pytest.raises(ConnectionResetError):
             end_output(writer)
+        with pytest.raises(ConnectionResetError):
+            await send(writer, b"late")
         other.close()
 
     uvloop.run(main())

@@ -31,7 +31,7 @@ from yarl import URL
 from minik8s.cluster.connections.apiservers import SLICES, Address, of_slices, recall, remember
 from minik8s.kit.crypto.tls import Identity, client_context, trusting
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.net.bytestream import end_output
+from minik8s.kit.net.bytestream import end_output, send
 from minik8s.kit.net.http_client import open_session
 from minik8s.kit.process import health
 from minik8s.kit.process.log import get_logger
@@ -345,8 +345,7 @@ async def _join(client: tuple[StreamReader, StreamWriter], backend: tuple[Stream
 async def _pump(reader: StreamReader, writer: StreamWriter) -> None:
     writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     while data := await reader.read(64 * 1024):
-        writer.write(data)
-        await writer.drain()  # a slow reader slows down its sender: at most one buffer is kept
+        await send(writer, data)  # a slow reader slows down its sender: at most one buffer is kept
     end_output(writer)
 
 

@@ -42,8 +42,7 @@ class SocketStream:
         return await self._reader.read(CHUNK_BYTES)
 
     async def write(self, data: bytes) -> None:
-        self._writer.write(data)
-        await self._writer.drain()
+        await send(self._writer, data)
 
     async def close(self) -> None:
         """Takes at most `CLOSE_TIMEOUT_S`, then aborts the connection."""
@@ -63,6 +62,15 @@ class SocketStream:
             # Python 3.11.2 raises AttributeError here if the peer closed a TLS connection first.
             with contextlib.suppress(AttributeError):
                 writer.transport.abort()
+
+
+async def send(writer: asyncio.StreamWriter, data: bytes) -> None:
+    """Writes data, and waits while the buffer is full. Raises OSError if the connection is broken."""
+    try:
+        writer.write(data)
+    except RuntimeError as error:  # uvloop raises RuntimeError for a lost connection.
+        raise ConnectionResetError(str(error)) from error
+    await writer.drain()
 
 
 def end_output(writer: asyncio.StreamWriter) -> bool:

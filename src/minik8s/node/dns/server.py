@@ -4,6 +4,7 @@ import asyncio
 import os
 from typing import Any, cast
 
+from minik8s.kit.net.bytestream import send
 from minik8s.kit.process.run import StartError
 from minik8s.node.dns.exchange import ServerAddress
 from minik8s.node.dns.resolver import Resolver
@@ -61,9 +62,8 @@ class DnsServer:
             reply = self._resolver.ready(data, is_tcp=True) or await self._resolver.resolve(data, is_tcp=True)
             if reply is None:
                 return
-            writer.write(len(reply).to_bytes(2, "big") + reply)
             async with asyncio.timeout(IDLE_S):
-                await writer.drain()
+                await send(writer, len(reply).to_bytes(2, "big") + reply)
 
 
 class _Datagrams(asyncio.DatagramProtocol):

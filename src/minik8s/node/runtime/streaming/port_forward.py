@@ -9,7 +9,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 
-from minik8s.kit.net.bytestream import end_output
+from minik8s.kit.net.bytestream import end_output, send
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.spdy.connection import Connection
 from minik8s.kit.spdy.stream import SpdyStream
@@ -128,8 +128,7 @@ class _Relay:
         try:
             while chunk := await self._data.read():
                 self._is_active = True
-                self._writer.write(chunk)
-                await self._writer.drain()
+                await send(self._writer, chunk)
             end_output(self._writer)
         except OSError:
             return False
