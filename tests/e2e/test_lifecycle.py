@@ -97,7 +97,12 @@ def test_status_tells_what_runs_and_what_does_not_and_up_which_port_is_in_use(sm
         busy.listen()
         failed = small.up(check=False)
     assert failed.returncode == 1
-    assert "apiserver-0" in failed.stdout and str(record["ports"]["apiserver-0/rest"]) in failed.stdout
+    assert "apiserver-0" in failed.stdout and failed.stdout.count(f":{record['ports']['apiserver-0/rest']}") == 1
+    assert "stop the program" in failed.stdout
+    shutil.rmtree(small.directory / "store-0")
+    failed = small.up(check=False)
+    assert failed.returncode == 1
+    assert "store-0 has lost its data" in failed.stdout
     assert not strays(small.directory)
 
 
@@ -209,9 +214,11 @@ def test_a_full_disk_loses_nothing_and_is_named(directory: Path) -> None:
     if mounted.returncode:
         pytest.skip("needs the right to mount a tmpfs")
     cluster = Cluster(place, "full")
+    cluster.environment.pop("PYTHONUNBUFFERED", None)
     try:
         cluster.up(*SMALL)
         cluster.kubectl("create", "-f", "-", stdin=CONFIG_MAP)
+        before = cluster.processes()
         filler = place / "filler"
         with filler.open("wb", buffering=0) as file:
             while True:
@@ -225,9 +232,11 @@ def test_a_full_disk_loses_nothing_and_is_named(directory: Path) -> None:
         failed = cluster.kubectl(*create, check=False)
         assert "created" not in failed
         wait_until(lambda: "No space left" in cluster.logs(), "a log that says so")
+        assert "is full" in cluster.minik8s("status", check=False).stdout
         filler.unlink()
         wait_until(lambda: is_kept(cluster), "the data again")
         assert cluster.get("configmap", "kept")["data"] == {"a": "b"}
+        assert [name for name, process in before.items() if not process.is_alive()] == ["store-0"]
     finally:
         cluster.minik8s("down", "--delete", check=False)
         subprocess.run(["umount", "-l", str(place)], check=False)

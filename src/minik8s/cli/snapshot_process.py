@@ -151,9 +151,11 @@ def _become_cluster(loop: ForkableLoop, connection: socket.socket, parent: int) 
 
 
 def _fail(connection: socket.socket, why: str) -> NoReturn:
-    connection.sendall(msgspec.json.encode(ForkResponse(why)))
-    sys.stderr.flush()
-    os._exit(1)
+    try:
+        connection.sendall(msgspec.json.encode(ForkResponse(why)))
+        sys.stderr.flush()
+    finally:
+        os._exit(1)
 
 
 def _copy_files(old: Path, new: Path) -> None:

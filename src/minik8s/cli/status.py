@@ -33,6 +33,8 @@ def render(status: Status) -> str:
         lines += ["", *aligned([("NODE", "STATUS"), *rows])]
     if status.faults:
         lines += ["", *(f"not healthy: {fault}" for fault in status.faults)]
+    if status.notes:
+        lines += ["", *(f"note: {note}" for note in status.notes)]
     return "\n".join(lines)
 
 
@@ -52,7 +54,7 @@ def _component_row(component: ComponentStatus) -> tuple[str, ...]:
 
 def _member_row(member: StoreMember) -> tuple[str, ...]:
     if member.error:
-        return member.name, member.error, "-", "-", "-", "-"
+        return member.name, "unreachable", "-", "-", "-", "-"
     role = "leader" if member.is_leader else "follower"
     return member.name, role, str(member.term), str(member.revision), str(member.index), member.version
 

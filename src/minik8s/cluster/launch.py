@@ -17,8 +17,9 @@ import msgspec
 from minik8s.cluster import doctor, supervisor_plan
 from minik8s.cluster.calls.api import ApiClient
 from minik8s.cluster.plan import network
-from minik8s.cluster.processes import supervisor_pool
+from minik8s.cluster.processes import member_data, supervisor_pool
 from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.failures import full_disk
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.records import deletion
 from minik8s.cluster.records.addresses import is_here
@@ -27,6 +28,7 @@ from minik8s.cluster.records.cluster import Cluster, ClusterError, load
 from minik8s.cluster.records.kubelet_directories import claim_chosen_directory
 from minik8s.cluster.records.renewal import renew_due
 from minik8s.cluster.records.requested_settings import RequestedSettings, has_its_addresses, resolve_settings
+from minik8s.cluster.startup import degraded
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.waiting import Startup, StartupError, wait_for
 from minik8s.cluster.teardown import Teardown, stop_cluster
@@ -135,6 +137,8 @@ class Launch:
         size += f", {cluster.apiservers} API servers, {cluster.nodes} nodes"
         self._progress.say(f"starting cluster {cluster.name} ({size}) in {directory}")
         stop_cluster(directory)  # processes that a killed supervisor may have left
+        if fault := full_disk(directory):
+            raise StartupError(fault)
         claim_chosen_directory(directory)
         supervisor = supervisor_pool.take(directory)
         assert supervisor.stdin is not None
@@ -193,6 +197,10 @@ class Launch:
         authority = certificates.authority()[0].read_bytes()
         with closing(ApiClient(self.cluster.api_url, certificates.admin(), keep_alive=True)) as api:
             Startup(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority).wait()
+        for member in self.cluster.initial_store_members:
+            member_data.record(self._directory, member)
+        for warning in degraded.warnings(self.cluster, self._directory, certificates, SystemClock()):
+            self._progress.say(f"warning: {warning}")
 
     def _finish(self, certificates: Certificates) -> None:
         cluster, file = self.cluster, self._kubeconfig

@@ -1,6 +1,8 @@
 """Collects the status of a cluster for `minik8s status`: components, store members, nodes, and problems."""
 
 import http.client
+import importlib.metadata
+import math
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -13,8 +15,10 @@ from minik8s.cluster.calls.api import ApiClient, is_node_ready
 from minik8s.cluster.calls.members import StoreMember, ask
 from minik8s.cluster.calls.membership import member_urls
 from minik8s.cluster.machines.node_components import KUBELET_HEALTH_PORT
+from minik8s.cluster.processes.component_process import STEADY_S
+from minik8s.cluster.processes.failures import full_disk, last_error, with_remedy
 from minik8s.cluster.processes.process import cpu_s, memory_kib, uptime_s
-from minik8s.cluster.processes.supervisor_state import TaskState, read_state
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, find_supervisors, read_state
 from minik8s.cluster.records.certificates import Certificates
 from minik8s.cluster.records.cluster import Cluster
 from minik8s.cluster.records.node_record import NodeRecord
@@ -54,13 +58,14 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     members: list[StoreMember] = []
     nodes: list[NodeStatus] = []
     faults: list[str] = []
+    notes: list[str] = []  # what the user should know about a cluster that may be healthy
 
 
 def gather(cluster: Cluster, directory: Path) -> Status:
     """Collect the status of a running cluster. Raises OSError if the certificates cannot be read."""
     state = read_state(directory)
     if state is None or not state.supervisor.is_alive():
-        return Status(name=cluster.name, running=False, api_url=cluster.api_url, faults=["it is not running"])
+        return _without_state(cluster.name, cluster.api_url, directory)
     certificates = Certificates(cluster, directory / "pki")
     identity = certificates.store_client()
     members = member_urls(cluster, identity)
@@ -72,8 +77,9 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         of_nodes = pool.submit(_nodes, cluster, certificates)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
     faults = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
-    faults += [f"{component.name}: {component.health}" for component in components if component.health != "ok"]
-    faults += [f"{member.name}: {member.error}" for member in store_members if member.error]
+    faults += _component_faults(directory, state.tasks, components)
+    unhealthy = {component.name for component in components if component.health != "ok"}
+    faults += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
     if not any(member.is_leader for member in store_members):
         faults.append("the store has no leader")
     if nodes is None:
@@ -90,6 +96,7 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         members=store_members,
         nodes=nodes or [],
         faults=faults,
+        notes=_notes(state.tasks),
     )
 
 
@@ -98,14 +105,46 @@ def gather_joined(node: NodeRecord, directory: Path) -> Status:
     run."""
     name, state = directory.name, read_state(directory)
     if state is None or not state.supervisor.is_alive():
-        return Status(name=name, running=False, api_url=node.url, faults=["it is not running"])
+        return _without_state(name, node.url, directory)
 
     def ask_health(component: str, pid: int) -> str:
         return health.ask(KUBELET_HEALTH_PORT) if component == "kubelet" else "ok"
 
     components = [_component(task, {}, ask_health) for task in state.tasks]
-    faults = [f"{component.name}: {component.health}" for component in components if component.health != "ok"]
-    return Status(name=name, running=True, api_url=node.url, components=components, faults=faults)
+    faults, notes = _component_faults(directory, state.tasks, components), _notes(state.tasks)
+    return Status(name=name, running=True, api_url=node.url, components=components, faults=faults, notes=notes)
+
+
+def _without_state(name: str, api_url: str, directory: Path) -> Status:
+    """Return the status of a cluster that has no state file of a running supervisor."""
+    is_running = bool(find_supervisors(directory))
+    fault = f"its supervisor runs, but has not written {STATE_FILE}" if is_running else "it is not running"
+    return Status(name=name, running=is_running, api_url=api_url, faults=[*filter(None, (fault, full_disk(directory)))])
+
+
+def _component_faults(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:
+    """Return a line for a full disk, and one for each unhealthy component, with the error of its last exit."""
+    faults = [fault] if (fault := full_disk(directory)) else []
+    for task, component in zip(tasks, components, strict=True):
+        if component.health != "ok":
+            error = last_error(directory, task) if component.uptime_s < STEADY_S else ""
+            faults.append(with_remedy(": ".join(filter(None, (task.name, component.health, error)))))
+    return faults
+
+
+def _notes(tasks: list[TaskState]) -> list[str]:
+    """Return a note if minik8s was installed after the components started. Times are compared, as installations from
+    a clone all have the same version."""
+    started_at_s = min((task.created_at_s for task in tasks if task.created_at_s), default=math.inf)
+    try:
+        files = importlib.metadata.files("minik8s") or []
+        installed_at_s = max(
+            (Path(file.locate()).stat().st_mtime for file in files if file.name == "RECORD"), default=0
+        )
+    except (importlib.metadata.PackageNotFoundError, OSError):
+        return []
+    note = "minik8s was installed after this cluster started: minik8s upgrade lets it run the installed version"
+    return [note] if installed_at_s > started_at_s else []
 
 
 def _port(ports: dict[str, int], name: str) -> int:
@@ -116,7 +155,7 @@ def _port(ports: dict[str, int], name: str) -> int:
 
 def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str, int], str]) -> ComponentStatus:
     if task.process is None or not task.process.is_alive():
-        state, pid, rss, pss, cpu, uptime = f"down ({task.last_exit or 'starting'})", 0, 0, 0, 0.0, 0.0
+        state, pid, rss, pss, cpu, uptime = f"down ({_last_exit(task)})", 0, 0, 0, 0.0, 0.0
     else:
         pid = task.process.pid
         rss, pss = memory_kib(pid)
@@ -134,6 +173,11 @@ def _component(task: TaskState, ports: dict[str, int], ask_health: Callable[[str
         cpu_s=cpu,
         uptime_s=round(uptime, 1),
     )
+
+
+def _last_exit(task: TaskState) -> str:
+    """Return how a component ended. A process that is recorded but gone means that the state is out of date."""
+    return task.last_exit or ("ended" if task.process else "starting")
 
 
 def _nodes(cluster: Cluster, certificates: Certificates) -> list[NodeStatus] | None:

@@ -6,10 +6,11 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.failures import full_disk
 from minik8s.cluster.processes.leftovers import containers, release
 from minik8s.cluster.processes.process import Process, stop, wait
 from minik8s.cluster.processes.supervisor import GRACE_S
-from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, read_state
+from minik8s.cluster.processes.supervisor_state import STATE_FILE, SUCCESSOR_FILE, find_supervisors, read_state
 from minik8s.cluster.records import deletion
 from minik8s.cluster.records.cluster import Cluster
 from minik8s.cluster.records.kubelet_directories import release_chosen_directory
@@ -36,10 +37,14 @@ class Teardown(msgspec.Struct, frozen=True):
         elif self.cluster.advertise_address:
             forget_routes(self.cluster.cidr)
         file = Path(self.cluster.kubeconfig) if self.cluster.kubeconfig else kubeconfig.user_file()
-        kubeconfig.remove(file, self.cluster.context)
+        needs_space = delete and bool(full_disk(self.directory))  # The kubeconfig may be on the same disk.
+        if not needs_space:
+            kubeconfig.remove(file, self.cluster.context)
         if delete:
             with locked(self.directory.parent):
                 deletion.delete(self.directory)
+        if needs_space:
+            kubeconfig.remove(file, self.cluster.context)
         return killed
 
 
@@ -50,9 +55,12 @@ def stop_cluster(directory: Path, grace_s: float = GRACE_S) -> list[Process]:
     """
     state = read_state(directory)
     if state is None:
+        killed = stop(find_supervisors(directory), _SUPERVISOR_GRACE_S)
         _release(directory)  # A stopped supervisor leaves the pods' memory volumes.
-        return []
+        return killed
     supervisors = [state.successor, state.supervisor] if state.successor else [state.supervisor]
+    if not state.supervisor.is_alive():  # The state may be left from an earlier start.
+        supervisors += find_supervisors(directory)
     killed = stop(supervisors, _SUPERVISOR_GRACE_S)
     components = [task.process for task in state.tasks if task.process]
     # Without a supervisor, the kernel has sent them SIGTERM. A second one would interrupt their cleanup.

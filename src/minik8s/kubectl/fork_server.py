@@ -80,7 +80,8 @@ def _run(request: CommandLine, streams: list[int], place: int, pipe: int) -> NoR
         with suppress(OSError):
             sys.stdout.flush()
             sys.stderr.flush()
-        os.write(pipe, str(code).encode())
+        with suppress(OSError):
+            os.write(pipe, str(code).encode())
         os._exit(code)
 
 

@@ -7,9 +7,10 @@ from threading import Event
 import grpc
 import pytest
 
-from minik8s.cluster.calls.members import CallError, ask_any
+from minik8s.cluster.calls.members import CallError, ask, ask_any
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
+from tests.ports import free_port
 
 LARGE = rpc.RangeResponse(kvs=[KeyValue(key=b"a", value=bytes(5 << 20))])
 
@@ -51,3 +52,11 @@ def test_an_answer_may_be_large() -> None:
         assert ask_any([url], None, "KV/Range", rpc.RangeRequest(key=b"a"), rpc.RangeResponse) == LARGE
     finally:
         server.stop(None).wait()
+
+
+def test_members_are_reached_without_the_proxy_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    proxy, member = free_port(), free_port()
+    monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{proxy}")
+    for variable in ("no_proxy", "no_grpc_proxy", "grpc_proxy"):
+        monkeypatch.delenv(variable, raising=False)
+    assert f"127.0.0.1:{member}" in ask(f"http://127.0.0.1:{member}", None, timeout_s=60).error

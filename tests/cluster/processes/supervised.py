@@ -31,7 +31,7 @@ class Cluster:
         self.process = subprocess.Popen(
             [sys.executable, "-m", "minik8s.cluster.processes.supervisor"],
             stdin=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": str(HERE)},
+            env={**os.environ, "PYTHONPATH": str(HERE), "PYTHONUNBUFFERED": ""},
         )
         self.process.stdin.write(msgspec.json.encode(plan))
         self.process.stdin.close()

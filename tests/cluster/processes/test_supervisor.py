@@ -4,14 +4,16 @@ import os
 import signal
 import subprocess
 import sys
+import time
+from functools import partial
 from pathlib import Path
 
 import msgspec
 import pytest
 
 from minik8s.cluster.processes import supervisor
-from minik8s.cluster.processes.process import Process, find
-from minik8s.cluster.processes.supervisor_state import Plan, replan
+from minik8s.cluster.processes.process import Process, find, is_paused
+from minik8s.cluster.processes.supervisor_state import Plan, make_room, replan
 from minik8s.cluster.teardown import containers, stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
@@ -80,6 +82,61 @@ def test_a_component_that_cannot_start_is_counted_as_failing(cluster: Cluster) -
     assert cluster.state.tasks[0].last_exit == "exit code 1"
     assert "cannot listen" in supervisor.log_path(cluster.directory, "failing-0").read_text()
     assert cluster.state.tasks[1].restarts == 0
+
+
+@pytest.mark.slow
+def test_a_supervisor_that_was_paused_beyond_its_timeout_continues(cluster: Cluster) -> None:
+    (chore,) = toys("failing")
+    cluster.start(toys("steady"), chores=[msgspec.structs.replace(chore, every_s=0.2)])
+    (steady,) = cluster.until_running(1)
+    cluster.until_log(chore.name, "toy")
+    log = supervisor.log_path(cluster.directory, chore.name)
+    cluster.process.send_signal(signal.SIGSTOP)
+    time.sleep(0.3)
+    runs = log.read_text().count("cannot listen")
+    cluster.process.send_signal(signal.SIGCONT)
+    wait_until(lambda: log.read_text().count("cannot listen") > runs + 1 or cluster.process.poll() is not None)
+    assert steady.is_alive()
+
+
+@pytest.mark.slow
+def test_a_component_that_cannot_write_its_log_ends_alone(cluster: Cluster) -> None:
+    make_room(cluster.directory)
+    supervisor.log_path(cluster.directory, "failing-1").symlink_to("/dev/full")
+    cluster.start(toys("steady", "failing"))
+    wait_until(lambda: cluster.state and [task.failures > 1 for task in cluster.state.tasks][1:] == [True])
+    assert cluster.state.tasks[0].restarts == 0
+    assert cluster.state.tasks[0].process.is_alive()
+
+
+@pytest.mark.slow
+def test_a_paused_cluster_without_its_state_file_is_stopped_without_a_kill(cluster: Cluster) -> None:
+    cluster.start(toys("clean"))
+    (component,) = cluster.until_running(1)
+    cluster.until_log("clean-0", "toy")
+    own = cluster.state.supervisor
+    for process in (own, component):
+        process.kill(signal.SIGSTOP)
+        wait_until(partial(is_paused, process))
+    (cluster.directory / supervisor.STATE_FILE).unlink()
+    assert stop_cluster(cluster.directory) == []
+    assert not own.is_alive() and not component.is_alive()
+    assert "killed after" not in cluster.log()
+
+
+@pytest.mark.slow
+def test_a_store_member_that_has_lost_its_data_is_not_restarted_empty(cluster: Cluster) -> None:
+    (task,) = toys("steady")
+    log = cluster.directory / task.name / "wal/1.wal"
+    log.parent.mkdir(parents=True)
+    log.touch()
+    cluster.start([msgspec.structs.replace(task, is_first_member=True)])
+    (process,) = cluster.until_running(1)
+    cluster.until_log(task.name, "toy")
+    log.unlink()
+    process.kill(signal.SIGKILL)
+    cluster.until_log(task.name, "has lost its data")
+    assert supervisor.log_path(cluster.directory, task.name).read_text().count("toy ") == 1
 
 
 @pytest.mark.slow

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import pytest
 
 from minik8s.cluster.processes.process import find
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState
@@ -14,7 +15,7 @@ from minik8s.cluster.records.cluster import Cluster
 from minik8s.cluster.startup.addons import ensure_default_classes, make_room_for_metrics
 from minik8s.cluster.startup.metrics_api import APISERVICE, APISERVICES, PATH
 from minik8s.cluster.startup.progress import StartupProgress
-from minik8s.cluster.startup.waiting import Startup
+from minik8s.cluster.startup.waiting import Startup, StartupError
 from tests.clocks import HandClock
 
 PORT = 4443
@@ -88,6 +89,21 @@ def test_a_cluster_is_ready_when_scripts_find_the_pods_of_its_components(tmp_pat
     cluster = msgspec.structs.replace(small_cluster(), nodes=1)
     Startup(cluster, tmp_path, Later(), StartupProgress(io.StringIO()), lambda: True, 60.0, b"", HandClock()).wait()
     assert not listed
+
+
+@pytest.mark.parametrize(("failing", "error"), [(1, "waited 60 s for the API"), (2, "store-0 exits repeatedly")])
+def test_only_a_majority_of_failing_store_members_ends_the_wait(tmp_path: Path, failing: int, error: str) -> None:
+    tasks = [TaskState(name=f"store-{i}", failures=9 * (i < failing), last_exit="exit code 1") for i in range(3)]
+    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(State(supervisor=find(os.getpid()), tasks=tasks)))
+    api, clock, cluster = Api(), HandClock(), msgspec.structs.replace(small_cluster(), stores=3)
+    api.is_ready = lambda: False
+
+    def is_supervised() -> bool:
+        clock.at_s += 61
+        return True
+
+    with pytest.raises(StartupError, match=error):
+        Startup(cluster, tmp_path, api, StartupProgress(io.StringIO()), is_supervised, 60.0, b"", clock).wait()
 
 
 def test_nodes_are_listed_only_once_while_a_cluster_waits_for_them(tmp_path: Path) -> None:

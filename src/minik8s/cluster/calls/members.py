@@ -44,6 +44,15 @@ def settled_leader(members: Sequence[StoreMember]) -> StoreMember | None:
     return leaders[0] if len(leaders) == 1 and is_agreed and behind < BEHIND_MAX else None
 
 
+def why_unsettled(members: Sequence[StoreMember]) -> str:
+    """Return why `settled_leader` finds no leader."""
+    if errors := [f"{member.name} does not respond ({member.error})" for member in members if member.error]:
+        return "; ".join(errors)
+    if len({member.leader for member in members}) > 1 or not any(member.is_leader for member in members):
+        return "its members do not agree on a leader"
+    return f"{min(members, key=lambda member: member.index).name} is far behind the leader"
+
+
 def channel(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> grpc.Channel:
     """Open a blocking gRPC channel to one member. During a call, a member that sends nothing for `silence_s` gets a
     ping, and the same time to respond to it. Then the call fails.

@@ -15,7 +15,7 @@ from typing import Protocol
 import grpc
 
 from minik8s.cluster.calls.api import ApiClient
-from minik8s.cluster.calls.members import StoreMember, ask, channel, settled_leader
+from minik8s.cluster.calls.members import StoreMember, ask, channel, settled_leader, why_unsettled
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.records.certificates import Certificates
 from minik8s.cluster.records.cluster import Cluster
@@ -115,7 +115,7 @@ class Probe:
             if leader := settled_leader(members):
                 return leader
             if clock.monotonic_s() > deadline_s:
-                raise FaultError(f"the store has not settled within {SETTLE_S:g} s: {members}")
+                raise FaultError(f"the store has not settled within {SETTLE_S:g} s: {why_unsettled(members)}")
             sleep(0.05)
 
     @contextmanager

@@ -47,7 +47,9 @@ def store(site: ClusterOnDisk, name: str, *, keeps_fork_server: bool = False) ->
     }
     member = task(name, "store", flags, stage=STAGE_STORE, imports=["minik8s.store.member"])
     # A restart after the fork server has ended would import the store again, perhaps from a newer version of minik8s.
-    return msgspec.structs.replace(member, uses_fork_server=keeps_fork_server)
+    return msgspec.structs.replace(
+        member, uses_fork_server=keeps_fork_server, is_first_member=name in initial_store_members
+    )
 
 
 def _heartbeat_ms(election_timeout: str) -> int:

@@ -12,6 +12,7 @@ from typing import NoReturn
 
 import click
 
+from minik8s.cluster.processes import member_data
 from minik8s.cluster.processes.namespaces import enter
 from minik8s.cluster.processes.supervisor_state import Task
 from minik8s.kit.process.log import get_logger
@@ -85,6 +86,8 @@ def become(
         os.close(output)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         gc.enable()
+        if task.is_first_member:
+            _require_data(log_file.parents[1], task.name)
         command = importlib.import_module(task.module).command
         command.main(args=task.args, prog_name=f"minik8s {task.name}")
         code = 0
@@ -93,9 +96,19 @@ def become(
     except BaseException:
         log.error("crashed", component=task.name, exc_info=True)
     finally:
-        sys.stdout.flush()
-        sys.stderr.flush()
-        os._exit(code)
+        # An error here, as on a full disk, must not return into this process's copy of the supervisor.
+        try:
+            sys.stdout.flush()
+            sys.stderr.flush()
+        finally:
+            os._exit(code)
+
+
+def _require_data(directory: Path, member: str) -> None:
+    member_data.record(directory, member)
+    if loss := member_data.loss(directory, member):
+        click.echo(loss, err=True)
+        raise SystemExit(1)
 
 
 def name_process(name: str) -> None:

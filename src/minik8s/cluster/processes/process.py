@@ -46,6 +46,13 @@ class Process(msgspec.Struct, frozen=True):
         finally:
             os.close(fd)
 
+    def terminate(self) -> bool:
+        """Send SIGTERM, and let the process continue if it is paused. Returns False if it is gone."""
+        is_alive = self.kill(signal.SIGTERM)
+        if is_paused(self):
+            self.kill(signal.SIGCONT)
+        return is_alive
+
 
 def find(pid: int) -> Process | None:
     """Return the process that has `pid` now, or None."""
@@ -128,7 +135,7 @@ def wait(processes: Iterable[Process], timeout_s: float) -> list[Process]:
 
 def stop(processes: Iterable[Process], grace_s: float) -> list[Process]:
     """Send SIGTERM, and after `grace_s` SIGKILL. Returns the processes that had to be killed."""
-    left = [process for process in processes if process.kill(signal.SIGTERM)]
+    left = [process for process in processes if process.terminate()]
     stubborn = wait(left, grace_s)
     for process in stubborn:
         process.kill(signal.SIGKILL)

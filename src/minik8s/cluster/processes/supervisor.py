@@ -30,6 +30,7 @@ from minik8s.cluster.processes.logs import LOG_BYTES_MAX, cap_logs, prepare_log
 from minik8s.cluster.processes.namespaces import OUTSIDE, NetworkNamespaces
 from minik8s.cluster.processes.prefork_heap import fill_gaps, make_room_for_names
 from minik8s.cluster.processes.process import Process, children, find
+from minik8s.cluster.processes.signals import next_signal
 from minik8s.cluster.processes.supervisor_handover import Handover, inherit
 from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.cluster.processes.supervisor_state import (
@@ -61,7 +62,7 @@ PREDECESSOR_CHECK_S = 0.2
 
 @dataclass(slots=True)
 class Supervisor:
-    """Runs the components of a Plan until a signal stops it. All waiting is in one call of sigtimedwait."""
+    """Runs the components of a Plan until a signal stops it. All waiting is in `next_signal`."""
 
     plan: Plan
     parent: int  # the process that started this one
@@ -138,15 +139,15 @@ class Supervisor:
                     log.error("the old supervisor has ended with its components, so the upgrade stops")
                     return
                 waits_s.append(self.clock.monotonic_s() + PREDECESSOR_CHECK_S)
-            info = signal.sigtimedwait(SIGNALS, max(0.0, min(waits_s) - self.clock.monotonic_s()))
-            if info and info.si_signo == signal.SIGCHLD:
+            received = next_signal(SIGNALS, min(waits_s) - self.clock.monotonic_s())
+            if received == signal.SIGCHLD:
                 if not self._reap():
                     log.error("the cluster's namespaces have ended; stopping the cluster")
                     return
-            elif info and info.si_signo == signal.SIGUSR1:
+            elif received == signal.SIGUSR1:
                 self._follow(self.directory / PLAN_FILE)
-            elif info:
-                log.info("stopping", signal=signal.Signals(info.si_signo).name)
+            elif received:
+                log.info("stopping", signal=received.name)
                 return
             now_s = self.clock.monotonic_s()
             for slot in self._slots:
@@ -158,7 +159,7 @@ class Supervisor:
                     chores_s[task.name] = now_s + self._period_s(task)
             if now_s >= log_check_s:
                 cap_logs(self.directory / "logs", LOG_BYTES_MAX)
-                if not self._is_state_written:
+                if not self._is_state_written or not self._state_file.exists():
                     self._write_state()
                 log_check_s = now_s + LOG_CHECK_S
 
@@ -307,7 +308,7 @@ class Supervisor:
             if self.clock.monotonic_s() > deadline_s:
                 for process in alive:
                     process.kill(signal.SIGKILL)
-            signal.sigtimedwait({signal.SIGCHLD}, HELD_CHECK_S)
+            next_signal({signal.SIGCHLD}, HELD_CHECK_S)
             self._reap()
 
     def _stop(self) -> None:
@@ -322,14 +323,14 @@ class Supervisor:
     def _stop_processes(self, processes: list[Process]) -> None:
         """Send SIGTERM, wait, and then send SIGKILL. A second signal to the supervisor ends the wait."""
         for process in processes:
-            process.kill(signal.SIGTERM)
+            process.terminate()
         deadline_s = self.clock.monotonic_s() + GRACE_S
         while alive := [process for process in processes if process.is_alive()]:
             left_s = deadline_s - self.clock.monotonic_s()
             # Limit the wait: a child that has exited raises one SIGCHLD, which may have been received already.
-            info = signal.sigtimedwait(SIGNALS, min(0.2, max(0.0, left_s)))
+            received = next_signal(SIGNALS, min(0.2, left_s))
             self._forget_ended()
-            if left_s <= 0 or (info and info.si_signo not in (signal.SIGCHLD, signal.SIGUSR1)):
+            if left_s <= 0 or received not in (None, signal.SIGCHLD, signal.SIGUSR1):
                 for process in alive:
                     if process.kill(signal.SIGKILL):
                         log.warning("killed after its grace period", pid=process.pid)

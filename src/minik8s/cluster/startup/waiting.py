@@ -12,8 +12,11 @@ from pathlib import Path
 from time import sleep
 
 from minik8s.cluster.calls.api import ApiClient, is_node_ready
+from minik8s.cluster.processes.component_process import STEADY_S
+from minik8s.cluster.processes.failures import full_disk, last_lines, with_remedy
 from minik8s.cluster.processes.host_components import pod_name
-from minik8s.cluster.processes.supervisor_state import log_path, read_state
+from minik8s.cluster.processes.process import uptime_s
+from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
 from minik8s.cluster.records.cluster import Cluster
 from minik8s.cluster.startup.addons import (
     ensure_default_classes,
@@ -159,16 +162,20 @@ class Startup:
 
     def _until(self, is_reached: Callable[[], bool], deadline_s: float, what: str) -> None:
         left_s = deadline_s - self.clock.monotonic_s()
-        changing = self.cluster.changing  # a member that was removed may exit repeatedly
         wait_for(
-            is_reached,
-            what,
-            self.directory,
-            self.is_supervised,
-            left_s,
-            clock=self.clock,
-            concerns=lambda component: component != changing,
+            is_reached, what, self.directory, self.is_supervised, left_s, clock=self.clock, concerns=self._is_needed
         )
+
+    def _is_needed(self, component: str) -> bool:
+        """Whether the start fails with a component. It does not with a minority of the store's members, which can only
+        be replaced in a running cluster, nor with a member that was removed."""
+        if component == self.cluster.changing:
+            return False
+        members, state = self.cluster.store_names, read_state(self.directory)
+        if component not in members or state is None:
+            return True
+        failing = sum(task.name in members and _is_failing(task) for task in state.tasks)
+        return 2 * failing >= len(members) + len(self.cluster.others)
 
 
 def wait_for(
@@ -187,21 +194,31 @@ def wait_for(
     deadline_s = clock.monotonic_s() + wait_s
     while not is_reached():
         if not is_supervised():
-            raise StartupError("the supervisor ended:\n" + tail(directory / "logs/supervisor.log"))
+            raise _error(directory, "the supervisor ended:\n" + tail(directory / "logs/supervisor.log"))
         state = read_state(directory)
         for task in state.tasks if state else ():
-            if task.failures >= _FAILURES_MAX and concerns(task.name):
+            if _is_failing(task) and concerns(task.name):
                 last = tail(log_path(directory, task.name))
-                raise StartupError(f"{task.name} exits repeatedly ({task.last_exit}):\n{last}")
+                raise _error(directory, with_remedy(f"{task.name} exits repeatedly ({task.last_exit}):\n{last}"))
         if clock.monotonic_s() > deadline_s:
-            raise StartupError(f"waited {wait_s:g} s for {what}; logs: {directory / 'logs'}")
+            raise _error(directory, f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}")
         sleep(_LOOK_EVERY_S)
 
 
+def _is_failing(task: TaskState) -> bool:
+    """Whether a component has exited several times in a row, and has not recovered."""
+    return task.failures >= _FAILURES_MAX and (task.process is None or uptime_s(task.process) < STEADY_S)
+
+
+def _error(directory: Path, message: str) -> StartupError:
+    """Return the error. It names a full disk, which the logs cannot do."""
+    return StartupError("\n".join(filter(None, (message, full_disk(directory)))))
+
+
 def tail(path: Path, lines: int = _LOG_LINES) -> str:
-    """Return the last lines of a log, indented, or a note that there is none."""
+    """Return the last lines of a log, indented and without repetitions, or a note that there is none."""
     try:
-        last_lines = path.read_text(errors="replace").splitlines()[-lines:]
+        shown = list(dict.fromkeys(reversed(last_lines(path)[-lines:])))[::-1]
     except OSError as error:
-        last_lines = [f"(no log: {error.strerror})"]
-    return "\n".join(f"    {line}" for line in last_lines or ["(its log is empty)"])
+        shown = [f"(no log: {error.strerror})"]
+    return "\n".join(f"    {line}" for line in shown or ["(its log is empty)"])

@@ -1,0 +1,44 @@
+"""Finds the components that a ready cluster runs without, so that `up` can warn of them.
+
+The API and the nodes are ready without a minority of the store's members, and without most other components.
+"""
+
+from pathlib import Path
+from time import sleep
+
+from minik8s.cluster.calls import health
+from minik8s.cluster.processes.failures import last_error, with_remedy
+from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import Cluster
+from minik8s.kit.time.clock import Clock
+
+_WAIT_S = 5.0  # for components that are slow to start
+_LOOK_EVERY_S = 0.05
+
+
+def warnings(cluster: Cluster, directory: Path, certificates: Certificates, clock: Clock) -> list[str]:
+    """Return a warning for each store member, and each component that has exited, that is not healthy."""
+
+    def is_healthy(task: TaskState) -> bool:
+        process = task.process
+        return process is not None and health.ask_component(cluster, certificates, task.name, process.pid) == "ok"
+
+    deadline_s = clock.monotonic_s() + _WAIT_S
+    while True:
+        state = read_state(directory)
+        tasks = [task for task in state.tasks if task.name != cluster.changing] if state else []
+        suspects = [task for task in tasks if task.failures or task.name in cluster.store_names]
+        unhealthy = [task for task in suspects if not is_healthy(task)]
+        if all(task.failures > 1 and last_error(directory, task) for task in unhealthy):
+            break
+        if clock.monotonic_s() > deadline_s:
+            break
+        sleep(_LOOK_EVERY_S)
+    return [_warning(task, directory, is_member=task.name in cluster.store_names) for task in unhealthy]
+
+
+def _warning(task: TaskState, directory: Path, *, is_member: bool) -> str:
+    effect = ", so the store tolerates one failure less" if is_member else ""
+    cause = last_error(directory, task) or f"see {log_path(directory, task.name)}"
+    return with_remedy(f"{task.name} is not healthy{effect}: {cause}")
