@@ -13,7 +13,7 @@ from time import sleep
 
 from minik8s.cluster.calls.api import ApiClient, is_node_ready
 from minik8s.cluster.processes.component_process import STEADY_S
-from minik8s.cluster.processes.failures import full_disk, last_lines, with_remedy
+from minik8s.cluster.processes.failures import full_disk, last_error, last_lines, with_remedy
 from minik8s.cluster.processes.host_components import pod_name
 from minik8s.cluster.processes.process import uptime_s
 from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
@@ -198,7 +198,9 @@ def wait_for(
         state = read_state(directory)
         for task in state.tasks if state else ():
             if _is_failing(task) and concerns(task.name):
-                last = tail(log_path(directory, task.name))
+                # Exit code 1 follows a message that says why the component cannot run.
+                error = last_error(directory, task) if task.last_exit == "exit code 1" else ""
+                last = f"    {error}" if error else tail(log_path(directory, task.name))
                 raise _error(directory, with_remedy(f"{task.name} exits repeatedly ({task.last_exit}):\n{last}"))
         if clock.monotonic_s() > deadline_s:
             raise _error(directory, f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}")
@@ -216,9 +218,9 @@ def _error(directory: Path, message: str) -> StartupError:
 
 
 def tail(path: Path, lines: int = _LOG_LINES) -> str:
-    """Return the last lines of a log, indented and without repetitions, or a note that there is none."""
+    """Return the last lines of a log, indented, or a note that there is none."""
     try:
-        shown = list(dict.fromkeys(reversed(last_lines(path)[-lines:])))[::-1]
+        shown = last_lines(path)[-lines:]
     except OSError as error:
         shown = [f"(no log: {error.strerror})"]
     return "\n".join(f"    {line}" for line in shown or ["(its log is empty)"])
