@@ -1,4 +1,4 @@
-"""Cleans up after containers whose runtime was killed: processes, mounts and cgroups.
+"""Finds what a cluster's state does not list: processes, mounts and cgroups of containers, and supervisors.
 
 Normally there is nothing to do, as a container runtime that is stopped also stops its containers.
 """
@@ -8,10 +8,12 @@ from pathlib import Path
 
 from minik8s.cluster.processes import pod_cgroups
 from minik8s.cluster.processes.process import Process, find
+from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 from minik8s.kit.process import kernel
 from minik8s.node.disks import loop_devices
 
 CGROUPS = Path("/sys/fs/cgroup")
+_SUPERVISOR = b"minik8s.cluster.processes.supervisor"
 
 
 def containers(directory: Path, node: str = "") -> list[Process]:
@@ -48,3 +50,15 @@ def release(directory: Path) -> None:
 def _names(directory: Path, node: str = "*") -> set[str]:
     """Return the names of containers and sandboxes, as used for cgroups."""
     return {path.name for kind in ("containers", "sandboxes") for path in directory.glob(f"runtime-{node}/{kind}/*")}
+
+
+def find_supervisors(directory: Path) -> list[Process]:
+    """Find the supervisors of a cluster without its state, which a full disk can prevent: by their open lock file."""
+    place = directory.resolve()
+    lock, supervisors = place / LOCK_FILE, []
+    for entry in Path("/proc").glob("[0-9]*") if lock.exists() else ():
+        with contextlib.suppress(OSError):  # It has ended, or belongs to another user.
+            is_candidate = (entry / "cwd").readlink() == place and _SUPERVISOR in (entry / "cmdline").read_bytes()
+            if is_candidate and any(file.resolve() == lock for file in (entry / "fd").iterdir()):
+                supervisors.append(find(int(entry.name)))
+    return [process for process in supervisors if process]

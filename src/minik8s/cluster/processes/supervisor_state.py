@@ -8,20 +8,17 @@ import signal
 import socket
 import subprocess
 from collections.abc import Iterable
-from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from minik8s.cluster.processes.namespaces import NetworkNamespace
-from minik8s.cluster.processes.process import Process, find
+from minik8s.cluster.processes.process import Process
 from minik8s.cluster.processes.start import start
-from minik8s.cluster.processes.supervisor_pool import LOCK_FILE
 
 STATE_FILE = "state.json"
 SUCCESSOR_FILE = "run/successor.json"  # the state of the new supervisor during an upgrade
 PLAN_FILE = "run/plan.json"  # a new plan for a running supervisor
-_MODULE = b"minik8s.cluster.processes.supervisor"
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True):
@@ -116,18 +113,6 @@ def is_running(directory: Path) -> bool:
     """Whether the cluster in a directory has a running supervisor."""
     state = read_state(directory)
     return state is not None and state.supervisor.is_alive()
-
-
-def find_supervisors(directory: Path) -> list[Process]:
-    """Find the supervisors of a cluster without its state, which a full disk can prevent: by their open lock file."""
-    place = directory.resolve()
-    lock, supervisors = place / LOCK_FILE, []
-    for entry in Path("/proc").glob("[0-9]*") if lock.exists() else ():
-        with suppress(OSError):  # It has ended, or belongs to another user.
-            is_candidate = (entry / "cwd").readlink() == place and _MODULE in (entry / "cmdline").read_bytes()
-            if is_candidate and any(file.resolve() == lock for file in (entry / "fd").iterdir()):
-                supervisors.append(find(int(entry.name)))
-    return [process for process in supervisors if process]
 
 
 def replan(directory: Path, plan: Plan) -> None:
