@@ -26,6 +26,7 @@ _OPTIONS = (
     "--disable-component-update",
     "--disable-sync",
     "--hide-scrollbars",
+    "--force-prefers-reduced-motion",
 )
 _ELEMENT = "element-6066-11e4-a52e-4f735466cecf"  # The protocol names references to elements like this.
 
@@ -68,9 +69,14 @@ class Browser:
         return str(self.run("return document.querySelector(arguments[0])?.innerText ?? ''", selector))
 
     def wait_for_moment(self, text: str) -> None:
-        """Wait until the list of moments contains a text. Only its visible rows are elements, so scroll to the end."""
-        script = "const list = document.querySelector('#list'); list.scrollTop = list.scrollHeight;"
-        self.wait(f"{script} return list.innerText.includes(arguments[0])", text)
+        """Wait until the list of moments contains a text. Only its visible rows are elements, so filter it."""
+        self.filter(text)
+        self.wait_for(text, "#list")
+
+    def filter(self, text: str) -> None:
+        """Put a text into the filter of the lists."""
+        field = "const field = document.querySelector('.filter input');"
+        self.run(f"{field} field.value = arguments[0]; field.dispatchEvent(new Event('input'))", text)
 
     def wait_for(self, text: str, selector: str = "main") -> None:
         """Wait until an element contains a text."""
@@ -79,8 +85,13 @@ class Browser:
 
     def click(self, selector: str) -> None:
         """Click on the middle of the first element with this selector, as a person does."""
-        element = self.wait("return document.querySelector(arguments[0])", selector)[_ELEMENT]
-        self._call("POST", f"/element/{element}/click", {})
+
+        def try_click() -> bool:
+            element = self.wait("return document.querySelector(arguments[0])", selector)[_ELEMENT]
+            self._call("POST", f"/element/{element}/click", {})
+            return True
+
+        wait_until(try_click, f"a click on {selector}", failures=ScriptError)  # A live page may replace or move it.
 
     def press(self, selector: str, keys: str) -> None:
         """Type into the first element with this selector."""
@@ -121,11 +132,15 @@ def chromium() -> Iterator[Browser]:
     program, driver = shutil.which("chromium"), shutil.which("chromedriver")
     if not program or not driver:
         pytest.skip("needs chromium and chromedriver")
-    with tempfile.TemporaryDirectory() as profile:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         arguments = [*_OPTIONS, f"--user-data-dir={profile}"]
         if os.geteuid() == 0:
             arguments.append("--no-sandbox")  # Chromium does not start as root with it.
-        process = subprocess.Popen([driver, "--port=0"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+        # Chromium writes to these directories also if it has a profile elsewhere.
+        environment = os.environ | dict.fromkeys(("HOME", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"), profile)
+        process = subprocess.Popen(
+            [driver, "--port=0"], env=environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
+        )
         try:
             assert process.stdout
             port = next(line.split()[-1].strip(".") for line in process.stdout if "started successfully" in line)

@@ -40,7 +40,7 @@ def test_a_change_waits_for_its_request_but_not_for_long() -> None:
     request = LoggedRequest("create", "pods", "a", "b", "alice", code=201, at=AT, ended_at=AT, revisions=(5,))
     live.add_request(request)
     live.flush()
-    time.now_ms = 2000
+    time.now_ms = 5000
     live.flush()
     first, second, third = _parts(live, 0, 3)
     assert "changes" not in first
@@ -49,12 +49,37 @@ def test_a_change_waits_for_its_request_but_not_for_long() -> None:
     assert [each["revision"] for each in third["changes"]] == [6]
 
 
+def test_a_change_does_not_overtake_an_earlier_one_of_its_object() -> None:
+    time = _Time()
+    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), time, Redactor(b""), has_requests=True)
+    live.add_object(OBJECT)
+    for revision in (5, 6):
+        live.add_change(Change(at_ms=1000, revision=revision, object=0, type="update", patch={}), None)
+    for revision, user in ((6, "bob"), (5, "alice")):
+        live.add_request(LoggedRequest("patch", "pods", "a", "b", user, at=AT, revisions=(revision,)))
+        live.flush()
+        time.now_ms += 1000
+    timeline = json.loads(live.document()[1])
+    authors = [(each["revision"], timeline["requests"][each["request"]]["user"]) for each in timeline["changes"]]
+    assert authors == [(5, "alice"), (6, "bob")]
+
+
+def test_the_parts_after_a_whole_timeline_do_not_repeat_it() -> None:
+    live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
+    live.add_object(OBJECT)
+    position, document = live.document()
+    live.add_mark(Mark(at_ms=1, type="note", text="later"))
+    live.flush()
+    assert len(json.loads(document)["objects"]) == 1
+    assert "objects" not in _parts(live, position, 1)[0]
+
+
 def test_a_fault_that_ends_replaces_itself() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_mark(Mark(at_ms=1, type="fault", component="store-0", text="paused"))
     live.add_mark(Mark(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
     position, document = live.document()
-    assert position == 0 and [mark["untilMs"] for mark in json.loads(document)["marks"]] == [2]
+    assert position == 1 and [mark["untilMs"] for mark in json.loads(document)["marks"]] == [2]
 
 
 def test_a_page_that_has_missed_parts_is_told_so_by_the_end_of_the_stream() -> None:

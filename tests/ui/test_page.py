@@ -1,108 +1,68 @@
 """The page of `minik8s ui` in a browser: it follows a cluster, breaks it by clicks, and goes back in time."""
 
-import re
-import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from minik8s.testing.cluster import Cluster
-from tests.ui.browser import Browser, chromium
+from tests.ui.browser import Browser
+from tests.ui.serving import served
 
 pytestmark = pytest.mark.slow
 
 MARKUP = "</script><img src=x onerror=window.isHurt=1><script>window.isHurt=1</script>"
 
 
-@contextmanager
-def served(cluster: Cluster, *flags: str) -> Iterator[str]:
-    """The URL of the page of `minik8s ui` for a cluster, while it runs."""
-    program = str(Path(sys.executable).with_name("minik8s"))
-    place = ["--name", cluster.directory.name, "--data-dir", str(cluster.directory.parent)]
-    process = subprocess.Popen([program, "ui", *place, *flags], stdout=subprocess.PIPE, text=True)
-    assert process.stdout
-    try:
-        found = re.search(r"http://\S+", process.stdout.readline())
-        assert found, "it prints its URL"
-        yield found[0]
-    finally:
-        process.terminate()
-        process.wait()
-        process.stdout.close()
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with chromium() as opened:
-        opened.resize(1400, 1000)
-        yield opened
-
-
-@pytest.fixture(scope="module")
-def cluster(browser: Browser) -> Iterator[Cluster]:
-    """A cluster for all tests here. It is not started without a browser."""
-    with Cluster(apiservers=1, engine="fake") as running:
-        yield running
-
-
-@pytest.fixture(scope="module")
-def url(cluster: Cluster) -> Iterator[str]:
-    with served(cluster) as address:
-        yield address
-
-
 @pytest.fixture
-def page(browser: Browser, url: str) -> Iterator[Browser]:
-    """The page, which is open and has read the cluster. No test may leave errors in its console."""
+def page(browser: Browser, url: str) -> Browser:
+    """The page, which is open and has read the cluster."""
     browser.open(url)
     browser.wait_for("leader", "#state")
-    yield browser
-    assert browser.errors() == []
+    return browser
 
 
 def selected(browser: Browser, kind: str, name: str) -> None:
     """Find an object by its name, and select it."""
     browser.click("#lists [data-tab=objects]")
-    browser.run("document.querySelector('.filter input').value = ''")
-    browser.press(".filter input", name)
-    found = f"[...document.querySelectorAll('#list .row button')].find((row) => row.innerText.includes('{name}'))"
-    browser.wait(f"return {found}?.innerText.startsWith('{kind}')")
-    browser.run(f"{found}.click()")
+    browser.filter(f"{kind} {name}")
+    first = "const row = document.querySelector('#list .row button');"
+    browser.wait(f"{first} return row?.innerText.endsWith(arguments[0]) && !row.click()", name)
     browser.wait_for(name, "#object h2")
 
 
 def test_it_follows_a_rollout(page: Browser, cluster: Cluster) -> None:
     with cluster.namespace() as namespace:
         cluster.kubectl("create", "deployment", "web", "--image=web:1", "--replicas=3", "-n", namespace)
-        page.wait("return document.querySelectorAll('#state .nodes .pod.ok').length === 3")
+        ready = "[...document.querySelectorAll('#state .nodes .pod.ok')].filter((pod) => pod.title.startsWith('web-'))"
+        page.wait(f"return {ready}.length === 3")
         page.wait_for_moment("rollout of Deployment web is complete")
         cluster.kubectl("set", "image", "deployment/web", "web=web:2", "-n", namespace)
         page.wait_for_moment("image: web:1 → web:2")
 
 
 def test_a_click_kills_the_leader_and_shows_how_long_writes_stopped(page: Browser) -> None:
-    old = page.text(".member.leader h3").split()[0]
-    page.click(".member.leader [data-action=kill]")
-    page.wait_for(f"killed {old}", "#message")
-    page.wait_for("writes went on after", "#message")
+    old = page.wait("return document.querySelector('.member.leader')?.dataset.name")
+    # A message disappears after some seconds, so keep them all.
+    page.run(
+        "const box = document.querySelector('#message'); window.messages = '';"
+        "new MutationObserver(() => messages += box.textContent).observe(box, {childList: true})"
+    )
+    page.click(f"[data-name={old}] [data-action=kill]")
+    assert f"killed {old}" in page.wait("return messages.includes('writes went on after') && messages")
     page.wait("return document.querySelector('.member.leader')?.dataset.name !== arguments[0]", old)
     page.wait_for_moment("became the leader of the store")
     page.wait_for_moment(f"{old} was started again")
 
 
 def test_it_shows_a_member_that_is_partitioned_elsewhere_or_by_a_click(page: Browser, cluster: Cluster) -> None:
-    member = page.run("return document.querySelector('.member.follower').dataset.name")
+    member = page.wait("return document.querySelector('.member.follower')?.dataset.name")
     card = f"[data-name={member}]"
     with cluster.cut(member):
         page.wait_for("partitioned", card)
-    page.wait_for("follower", card)
     page.click(f"{card} [data-action=partition]")
     page.wait_for("partitioned", card)
     page.click(f"{card} [data-action=revive]")
-    page.wait_for("follower", card)
+    page.wait("return document.querySelector(arguments[0])", f"{card}:not(.down) [data-action=partition]")
 
 
 def test_it_goes_back_to_before_a_deletion(page: Browser, cluster: Cluster) -> None:
@@ -115,6 +75,21 @@ def test_it_goes_back_to_before_a_deletion(page: Browser, cluster: Cluster) -> N
     page.click("#object [data-tab=yaml]")
     page.wait_for('apple: "1.20"', "#object pre")
     assert "The cluster at" in page.text("#state")
+    link = page.wait("return location.hash.includes('at=') && location.hash.includes('yaml') && location.href")
+    page.open("about:blank")
+    page.open(link)
+    page.wait_for('apple: "1.20"', "#object pre")
+
+
+def test_it_shows_the_log_of_each_container(page: Browser, cluster: Cluster) -> None:
+    spec = "{containers: [{name: first, image: one}, {name: second, image: two}]}"
+    cluster.kubectl("apply", "-f", "-", stdin=f"apiVersion: v1\nkind: Pod\nmetadata: {{name: pair}}\nspec: {spec}\n")
+    cluster.wait("pod/pair", "Ready")
+    selected(page, "Pod", "pair")
+    page.click("#object [data-tab=logs]")
+    page.wait_for(cluster.kubectl("logs", "pair", "-c", "first").strip(), "#object pre")
+    page.click("#object [data-container=second]")
+    page.wait("return performance.getEntriesByType('resource').some(({name}) => name.endsWith('container=second'))")
 
 
 def test_the_keyboard_moves_through_time(page: Browser) -> None:
@@ -166,3 +141,4 @@ def test_it_shows_only_what_the_user_may_read(browser: Browser, cluster: Cluster
             browser.wait_for("allowed", "#list")
             assert "forbidden" not in browser.text("#list")
             assert "Node" not in browser.text("#list")
+            browser.open("about:blank")  # Otherwise it reports that its server is gone.

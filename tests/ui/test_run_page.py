@@ -1,26 +1,18 @@
 """The page of a run that is over, in a browser: where it opens, and what it counts."""
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from minik8s.ui.render import render_page
-from tests.ui.browser import Browser, chromium
+from tests.ui.browser import Browser
 from tests.ui.documents import ADMIN, Run
 
 pytestmark = pytest.mark.slow
 
 PROGRAM = ("minik8s:sweep:0", "")
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with chromium() as opened:
-        opened.resize(1400, 1000)
-        yield opened
 
 
 def config(text: str) -> dict[str, Any]:
@@ -32,11 +24,11 @@ def config(text: str) -> dict[str, Any]:
     }
 
 
-def show(browser: Browser, run: Run, file: Path) -> None:
+def show(browser: Browser, run: Run, file: Path, text: str = "web", selector: str = "#object") -> None:
     run.at_s += 5
     file.write_text(render_page(json.dumps(run.finished("It failed.")).encode()))
     browser.open(file.as_uri())
-    browser.wait_for("web", "#object")
+    browser.wait_for(text, selector)
 
 
 def test_it_opens_when_the_change_of_a_lost_response_is_visible(browser: Browser, tmp_path: Path) -> None:
@@ -47,7 +39,6 @@ def test_it_opens_when_the_change_of_a_lost_response_is_visible(browser: Browser
     assert "does not exist yet" not in browser.text("#object")
     assert "no response, revision 2" in browser.text("#object .request").splitlines()
     assert "the response was lost" in browser.text("#list .current")
-    assert browser.errors() == []
 
 
 def test_an_object_that_was_created_again_shows_its_earlier_versions(browser: Browser, tmp_path: Path) -> None:
@@ -67,4 +58,35 @@ def test_an_object_that_was_created_again_shows_its_earlier_versions(browser: Br
     assert browser.text("#list").count("created ConfigMap web") == 2
     facts = browser.text(".facts").replace("\n", " ")
     assert "fault 1" in facts and "failed request 1" in facts
-    assert browser.errors() == []
+
+
+def test_a_container_that_is_ready_for_an_instant_has_not_recovered(browser: Browser, tmp_path: Path) -> None:
+    run = Run("crash loop")
+    for run.at_s, is_ready in ((1, False), (20, True), (21, False), (40, True), (41, False)):
+        metadata = {"name": "web", "namespace": "default"}
+        counts = {"observedGeneration": 1, "replicas": 1, "updatedReplicas": 1, "availableReplicas": int(is_ready)}
+        deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata | {"generation": 1}}
+        run.put(PROGRAM, deployment | {"status": counts})
+        state = {"running": {}} if is_ready else {"waiting": {"reason": "CrashLoopBackOff"}}
+        conditions = [{"type": "Ready", "status": str(is_ready)}]
+        status = {"phase": "Running", "conditions": conditions, "containerStatuses": [{"state": state}]}
+        run.put(PROGRAM, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": status})
+    show(browser, run, tmp_path / "page.html")
+    assert "since +1.00 s" in browser.text(".problems")
+    browser.filter("rollout complete")
+    browser.wait("return !document.querySelector('#list .row')")
+
+
+def test_a_custom_kind_is_not_taken_for_the_built_in_kind_of_its_name(browser: Browser, tmp_path: Path) -> None:
+    run = Run("twins")
+    run.put(ADMIN, {"apiVersion": "longhorn.io/v1", "kind": "Node", "metadata": {"name": "disk"}})
+    show(browser, run, tmp_path / "page.html", "0 nodes", "#state")
+    assert browser.text(".problems") == ""
+
+
+def test_only_a_follower_that_lacks_old_entries_is_behind(browser: Browser, tmp_path: Path) -> None:
+    run = Run("members")
+    for name, role, index in (("store-0", "leader", 9), ("store-1", "follower", 10), ("store-2", "follower", 5)):
+        run.member(name, role, 1, index)
+    show(browser, run, tmp_path / "page.html", "4 behind", "[data-name=store-2]")
+    assert browser.text("#state").count("behind") == 1

@@ -1,8 +1,13 @@
 """Whom the server of the page answers."""
 
+import asyncio
+
 import pytest
 
-from minik8s.ui.server import refusal
+from minik8s.ui.recorder import Recorder
+from minik8s.ui.server import PageServer, refusal
+from minik8s.ui.user_api import UserAccess, UserApi
+from tests.ui.serving import read
 
 HOST = "127.0.0.1:8080"
 
@@ -27,3 +32,26 @@ def test_a_request_is_refused(headers: dict[str, str], token: str, reason: str) 
     """Unless it has the token, and comes from the page itself or from no page."""
     answer = refusal(headers, token, host=HOST, expected_token="secret")
     assert reason in answer and bool(answer) == bool(reason)
+
+
+class Logs(UserApi):
+    """An API whose pods log their password."""
+
+    async def read(self, path: str, **query: str) -> bytes:
+        return f"{query['container']} logs in with hunter2".encode()
+
+
+def test_the_log_of_a_container_has_no_values_of_secrets() -> None:
+    async def log() -> str:
+        api = Logs(UserAccess("", None, {}))
+        recorder = Recorder(api, "test", "default", None)
+        recorder.redactor.add([{"kind": "Secret", "stringData": {"password": "hunter2"}}])
+        server = PageServer(recorder, api, None, "token")
+        runner = await server.start(0)
+        try:
+            return await asyncio.to_thread(read, server.url, "logs", "namespace=a&name=b&container=second")
+        finally:
+            await runner.cleanup()
+            await api.close()
+
+    assert asyncio.run(log()).startswith("second logs in with [hidden: 7 bytes, ")

@@ -31,8 +31,9 @@ def test_only_objects_and_requests_in_the_scopes_are_left() -> None:
         ("/api/v1/pods", False),
         ("/api/v1/namespaces/a/secrets/x", False),
         ("/apis/apps/v1/deployments", True),
+        ("/apis/example.com/v1/namespaces/a/pods", False),
         ("/healthz", False),
     ],
 )
 def test_the_path_of_a_request_says_what_it_reads(path: str, is_allowed: bool) -> None:
-    assert allows_request({Scope("pods", "a"), Scope("deployments")}, path) is is_allowed
+    assert allows_request({Scope("pods", "a"), Scope("deployments.apps")}, path) is is_allowed

@@ -22,6 +22,11 @@ class ObjectIdentity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     name: str
     uid: str = ""
 
+    @property
+    def qualified_resource(self) -> str:
+        """The resource with its group, such as deployments.apps."""
+        return qualified(self.resource, self.api_version)
+
 
 class Change(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
     """A new version of an object, or its deletion.
@@ -99,6 +104,12 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     marks: list[Mark] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
+
+
+def qualified(resource: str, api_version: str) -> str:
+    """Return the name of a resource with its group, as several groups may have a resource `services`."""
+    group = api_version.rpartition("/")[0]
+    return f"{resource}.{group}" if group else resource
 
 
 def encode(timeline: Timeline) -> bytes:

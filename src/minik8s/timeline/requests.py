@@ -9,7 +9,7 @@ import msgspec
 
 from minik8s.api.request import Request
 from minik8s.cluster.calls.request_log import LoggedRequest
-from minik8s.timeline.document import ApiRequest, Change, ObjectIdentity
+from minik8s.timeline.document import ApiRequest, Change, ObjectIdentity, qualified
 from minik8s.timeline.times import milliseconds
 
 _FIRST_ERROR = 400
@@ -45,6 +45,12 @@ def has_failed(request: LoggedRequest) -> bool:
     return request.code >= _FIRST_ERROR and request.code != _CLOSED
 
 
+def qualified_resource(request: LoggedRequest) -> str:
+    """Return the resource of a request with its group, and without the subresource."""
+    api_version = "/".join(request.path.split("/")[2:4]) if request.path.startswith("/apis/") else "v1"
+    return qualified(request.resource.partition("/")[0], api_version)
+
+
 def revision_ends(requests: Iterable[LoggedRequest]) -> dict[int, float]:
     """Return the time of each revision that a request has made, in milliseconds."""
     return {revision: milliseconds(each.ended_at) for each in requests for revision in each.revisions}
@@ -67,14 +73,14 @@ def joined(
 
     @cache  # Few calls need it, and a live timeline calls this function often, with thousands of objects.
     def by_name() -> dict[tuple[str, str, str], int]:
-        return {(each.resource, each.namespace, each.name): each.id for each in objects}
+        return {(each.qualified_resource, each.namespace, each.name): each.id for each in objects}
 
     found: list[tuple[ApiRequest, tuple[int, ...]]] = []
     for each in logged:
         numbers = [number for revision in each.revisions for number in changed.get(revision, ())]
         if numbers or (not each.revisions and (each.is_write or has_failed(each))):
-            resource = each.resource.partition("/")[0]
-            named = next((number for number in numbers if objects[number].resource == resource), None)
+            resource = qualified_resource(each)
+            named = next((number for number in numbers if objects[number].qualified_resource == resource), None)
             if named is None:
                 named = numbers[0] if numbers else by_name().get((resource, each.namespace, each.name))
             found.append((_described(each, named), each.revisions))

@@ -1,7 +1,7 @@
 """Follows the components and store members of a cluster on this machine: restarts, pauses, partitions and elections."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -23,6 +23,7 @@ from minik8s.ui.live_timeline import LiveTimeline
 
 _LOOK_EVERY_S = 0.15
 _MEMBER_TIMEOUT_S = 0.4
+_RUNNING_MEMBER_TIMEOUT_S = 3.0  # On a busy machine, a healthy member may respond late.
 
 
 def component_state(task: TaskState, *, is_cut: bool, at_ms: float) -> ComponentState:
@@ -57,9 +58,11 @@ class ComponentFollower:
         self._started_ms = MachineClock().now_s() * 1000
         self._components: dict[str, ComponentState] = {}
         self._members: dict[str, MemberState] = {}
+        self._leader_term = 0
 
-    async def run(self) -> None:
-        """Follow until cancelled."""
+    async def run(self, past: Iterable[MemberState]) -> None:
+        """Follow until cancelled. `past` are the states of members that the timeline has."""
+        self._leader_term = max((member.term for member in past if member.role == "leader"), default=0)
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow_components())
             group.create_task(self._follow_faults())
@@ -103,7 +106,9 @@ class ComponentFollower:
         with ExitStack() as stack:
             connection = stack.enter_context(MemberConnection(url, self._identity, name))
             while True:
-                member = await asyncio.to_thread(connection.status, _MEMBER_TIMEOUT_S)
+                is_running = name not in self._components or self._components[name].state == "running"
+                timeout_s = _RUNNING_MEMBER_TIMEOUT_S if is_running else _MEMBER_TIMEOUT_S
+                member = await asyncio.to_thread(connection.status, timeout_s)
                 self._add(member_state(member, self._now_ms()))
                 await asyncio.sleep(_LOOK_EVERY_S)
 
@@ -115,6 +120,7 @@ class ComponentFollower:
             return
         self._members[new.name] = new
         self._timeline.add_member(new)
-        if new.role == "leader" and old and (old.role != "leader" or old.term != new.term):
+        if new.role == "leader" and new.term > self._leader_term:
+            self._leader_term = new.term
             text = f"{new.name} became the leader of the store (term {new.term})"
             self._timeline.add_mark(Mark(at_ms=new.at_ms, type="election", component=new.name, text=text))

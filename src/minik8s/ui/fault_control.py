@@ -23,6 +23,7 @@ class FaultControl:
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._faults = ClusterFaults(cluster, directory)
         self._lasting: dict[str, _Lasting] = {}
+        self.actions = ["kill", "stop", "pause", *(["partition"] if cluster.links else [])]
 
     def perform(self, action: str, target: str) -> str:
         """Start a fault, or end it with the action `revive`. Returns what happened, once writes succeed again."""

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from minik8s.timeline.document import Change, ObjectIdentity, Timeline
+from minik8s.timeline.document import Change, ObjectIdentity, Timeline, qualified
 from minik8s.timeline.merge_patch import NotExpressible, difference, merge
 from minik8s.timeline.objects import is_heartbeat, shown
 
@@ -15,7 +15,7 @@ Document = dict[str, Any]
 class ObjectKey(NamedTuple):
     """What identifies an object that exists."""
 
-    resource: str
+    resource: str  # with its group
     namespace: str
     name: str
 
@@ -30,7 +30,7 @@ class LiveObjects:
         self._alive: dict[ObjectKey, tuple[int, str, Document]] = {}
         for change in past.changes:
             identity = past.objects[change.object]
-            key = ObjectKey(identity.resource, identity.namespace, identity.name)
+            key = ObjectKey(identity.qualified_resource, identity.namespace, identity.name)
             if change.type == "delete":
                 self._alive.pop(key, None)
             elif change.value is not None:
@@ -43,7 +43,7 @@ class LiveObjects:
     ) -> tuple[ObjectIdentity | None, Change | None]:
         """Add a version of an object. Returns its identity if it was unknown, and the change unless there is none."""
         metadata = document["metadata"]
-        key = ObjectKey(resource, metadata.get("namespace", ""), metadata["name"])
+        key = ObjectKey(qualified(resource, document["apiVersion"]), metadata.get("namespace", ""), metadata["name"])
         uid, revision = metadata.get("uid", ""), int(metadata.get("resourceVersion") or 0)
         document = shown(document, self._hide)
         known = self._alive.get(key)

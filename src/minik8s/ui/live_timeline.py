@@ -18,7 +18,10 @@ from minik8s.timeline.document import encode as encode_timeline
 from minik8s.timeline.redacted import redacted
 from minik8s.timeline.requests import ChangeAuthor, joined
 
-_WAIT_FOR_REQUEST_MS = 400.0
+_WAIT_FOR_REQUEST_MS = 3000.0
+_WAIT_FOR_UNLOGGED_MS = 400.0
+_WAIT_FOR_CHANGE_MS = 15_000.0
+_UNLOGGED = ("events", "leases")  # The log does not have the requests of components for them.
 _PARTS_MAX = 1000
 _CHANGES_MAX = 200_000
 _ALIVE_EVERY_MS = 500.0
@@ -46,7 +49,7 @@ class _Pending(NamedTuple):
 
     change: Change
     manager: ChangeAuthor | None
-    since_ms: float
+    until_ms: float
 
 
 class LiveTimeline:
@@ -55,7 +58,7 @@ class LiveTimeline:
     def __init__(self, past: Timeline, now_ms: Callable[[], float], redactor: Redactor, *, has_requests: bool) -> None:
         """Pages get nothing that `redactor` knows by then. With `has_requests`, changes wait for their requests."""
         self._timeline, self._now_ms, self._redactor = past, now_ms, redactor
-        self._wait_ms = _WAIT_FOR_REQUEST_MS if has_requests else 0.0
+        self._has_requests = has_requests
         self._changes: list[_Pending] = []
         self._requests: list[tuple[LoggedRequest, float]] = []
         self._part = TimelinePart(end_ms=past.end_ms)
@@ -81,7 +84,9 @@ class LiveTimeline:
 
     def add_change(self, change: Change, manager: ChangeAuthor | None) -> None:
         """Add a change of an object."""
-        self._changes.append(_Pending(change, manager, self._now_ms()))
+        is_unlogged = self._timeline.objects[change.object].resource in _UNLOGGED
+        wait_ms = (_WAIT_FOR_UNLOGGED_MS if is_unlogged else _WAIT_FOR_REQUEST_MS) if self._has_requests else 0.0
+        self._changes.append(_Pending(change, manager, self._now_ms() + wait_ms))
 
     def add_request(self, request: LoggedRequest) -> None:
         """Add a request from the log of an API server."""
@@ -127,18 +132,10 @@ class LiveTimeline:
 
     def _add_matched(self, now_ms: float) -> None:
         """Add the changes and requests that belong together, and those that have waited long enough."""
-        oldest_ms = now_ms - self._wait_ms
-        revisions = {pending.change.revision for pending in self._changes}
-        requests = [
-            each for each, since_ms in self._requests if since_ms <= oldest_ms or revisions.issuperset(each.revisions)
-        ]
-        covered = {revision for each in requests for revision in each.revisions}
-        changes = [each for each in self._changes if each.since_ms <= oldest_ms or each.change.revision in covered]
+        changes = self._take_changes(now_ms)
+        requests = self._take_requests({each.change.revision for each in changes}, now_ms)
         if not changes and not requests:
             return
-        done_requests, done_changes = set(map(id, requests)), set(map(id, changes))
-        self._requests = [pair for pair in self._requests if id(pair[0]) not in done_requests]
-        self._changes = [each for each in self._changes if id(each) not in done_changes]
         managers = {each.change.revision: each.manager for each in changes if each.manager}
         new, linked = joined(requests, managers, [each.change for each in changes], self._timeline.objects)
         first = len(self._timeline.requests)
@@ -154,8 +151,42 @@ class LiveTimeline:
         ):
             mine.extend(added)  # type: ignore[arg-type]
 
+    def _take_changes(self, now_ms: float) -> list[_Pending]:
+        """Remove the changes that can be shown. Those of an object keep their order, as each patches the last."""
+        pending = {each.change.revision for each in self._changes}
+        covered = {
+            revision
+            for request, since_ms in self._requests
+            if pending.issuperset(request.revisions) or since_ms + _WAIT_FOR_UNLOGGED_MS <= now_ms
+            for revision in request.revisions
+        }
+        taken: list[_Pending] = []
+        waiting: list[_Pending] = []
+        waiting_objects: set[int] = set()
+        for each in self._changes:
+            is_ready = each.until_ms <= now_ms or each.change.revision in covered
+            if is_ready and each.change.object not in waiting_objects:
+                taken.append(each)
+            else:
+                waiting.append(each)
+                waiting_objects.add(each.change.object)
+        self._changes = waiting
+        return taken
+
+    def _take_requests(self, revisions: set[int], now_ms: float) -> list[LoggedRequest]:
+        """Remove the requests that made these revisions, or none. Forget those whose changes do not come."""
+        taken, waiting = [], []
+        for request, since_ms in self._requests:
+            if not request.revisions or not revisions.isdisjoint(request.revisions):
+                taken.append(request)
+            elif now_ms < since_ms + _WAIT_FOR_CHANGE_MS:
+                waiting.append((request, since_ms))
+        self._requests = waiting
+        return taken
+
     def document(self) -> tuple[int, bytes]:
         """Return the whole timeline, and its position: the number of the last part in it."""
+        self.flush()  # Otherwise the next part would repeat objects that the timeline has already.
         return self._position, encode_timeline(redacted(self._timeline, self._redactor))
 
     async def parts(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
@@ -165,7 +196,7 @@ class LiveTimeline:
             first = position - len(self._parts) + 1
             if after < first - 1 or after > position:
                 return
-            for number in range(after + 1, position + 1):
-                yield number, self._parts[number - first]
+            for number, part in enumerate(list(self._parts)[after + 1 - first :], after + 1):
+                yield number, part
             after = position
             await flushed.wait()

@@ -14,9 +14,10 @@ from minik8s.ui.visible import Scope
 
 _UNREADABLE = (403, 404, 405)  # forbidden, gone, or not a list
 _EXPIRED = 410
+_TOO_MANY_REQUESTS = 429
 _RETRY_S = 0.25
 _DISCOVER_EVERY_S = 30.0
-_EXTENSIONS = {"customresourcedefinitions", "apiservices"}
+_EXTENSIONS = {"customresourcedefinitions.apiextensions.k8s.io", "apiservices.apiregistration.k8s.io"}
 """Resources whose objects add further resources."""
 
 Unreachable = OSError, aiohttp.ClientError, TimeoutError
@@ -32,7 +33,7 @@ async def readable(api: UserApi, resources: Iterable[ApiResource], namespace: st
         # One after the other, as an API server limits how many requests of a user it handles at once.
         for where in ("", namespace) if resource.is_namespaced else ("",):
             if await _is_readable(api, resource.path(where)):
-                found[Scope(resource.name, where)] = resource
+                found[Scope(resource.qualified_name, where)] = resource
                 break
     return found
 
@@ -65,11 +66,11 @@ class ObjectFollower:
         self._authors = ChangeAuthors()
         self._has_new_resources = asyncio.Event()
 
-    async def run(self) -> None:
-        """Follow until cancelled."""
+    async def run(self, revision: int = 0) -> None:
+        """Follow the changes after a revision of the store, or from now on, until cancelled."""
         async with asyncio.TaskGroup() as group:
             for scope, resource in self._scopes.items():
-                group.create_task(self._follow(scope, resource))
+                group.create_task(self._follow(scope, resource, revision))
             while True:
                 try:
                     async with asyncio.timeout(_DISCOVER_EVERY_S):
@@ -80,7 +81,7 @@ class ObjectFollower:
                 await asyncio.sleep(_RETRY_S)  # until the resources of a new definition are served
                 known = {scope.resource for scope in self._scopes}
                 try:
-                    resources = [each for each in await self._api.resources() if each.name not in known]
+                    resources = [each for each in await self._api.resources() if each.qualified_name not in known]
                     added = await readable(self._api, resources, self._namespace)
                 except (*Unreachable, RequestRefused):
                     continue
@@ -88,27 +89,31 @@ class ObjectFollower:
                 for scope, resource in added.items():
                     group.create_task(self._follow(scope, resource))
 
-    async def _follow(self, scope: Scope, resource: ApiResource) -> None:
+    async def _follow(self, scope: Scope, resource: ApiResource, first_revision: int = 0) -> None:
         revision = ""
         while True:
             try:
-                revision = revision or await self._list(scope, resource)
+                revision = revision or await self._list(scope, resource, first_revision)
+                first_revision = 0
                 revision = await self._watch(scope, resource, revision)
             except RequestRefused as error:
                 if error.code in _UNREADABLE:
                     self._scopes.pop(scope, None)
                     return
                 revision = "" if error.code == _EXPIRED else revision
+                if error.code != _TOO_MANY_REQUESTS:  # The revision is compacted, or the API has another store.
+                    first_revision = 0
                 await asyncio.sleep(_RETRY_S)
             except Unreachable:
                 await asyncio.sleep(_RETRY_S)
 
-    async def _list(self, scope: Scope, resource: ApiResource) -> str:
-        """Bring all objects of a resource up to date. Returns the revision of the list."""
-        listed = await self._api.get(resource.path(scope.namespace))
+    async def _list(self, scope: Scope, resource: ApiResource, at_revision: int) -> str:
+        """Bring all objects of a resource to a revision, or with 0 up to date. Returns the revision of the list."""
+        query = {"resourceVersion": str(at_revision), "resourceVersionMatch": "Exact"} if at_revision else {}
+        listed = await self._api.get(resource.path(scope.namespace), **query)
         items = listed.get("items") or []
         revision = str(listed["metadata"]["resourceVersion"])
-        for key in self._objects.missing(resource.name, scope.namespace, items):
+        for key in self._objects.missing(resource.qualified_name, scope.namespace, items):
             self._delete(key, int(revision))
         for item in items:
             self._put(resource, item, is_new=False)
@@ -123,10 +128,11 @@ class ObjectFollower:
             metadata = item["metadata"]
             revision = str(metadata["resourceVersion"])
             if event["type"] == "DELETED":
-                self._delete(ObjectKey(resource.name, metadata.get("namespace", ""), metadata["name"]), int(revision))
+                key = ObjectKey(resource.qualified_name, metadata.get("namespace", ""), metadata["name"])
+                self._delete(key, int(revision))
             elif event["type"] != "BOOKMARK":
                 self._put(resource, item, is_new=event["type"] == "ADDED")
-            if resource.name in _EXTENSIONS:
+            if resource.qualified_name in _EXTENSIONS:
                 self._has_new_resources.set()
         return revision
 

@@ -5,6 +5,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
+
 from minik8s.cluster.calls.members import CallError
 from minik8s.cluster.faults import clock_skip
 from minik8s.cluster.records.cluster import Cluster, ClusterError
@@ -61,14 +63,15 @@ class Recorder:
         """Record until the timeline is full."""
         scopes = await self._scopes()
         requests = RequestFollower(*self._local) if self._local and self._local.cluster.logs_requests else None
-        past = visible(await self._past(), scopes)
+        whole, revision = await self._past()
+        past = visible(whole, scopes)
         live = LiveTimeline(past, self._now_ms, self.redactor, has_requests=requests is not None)
         objects = LiveObjects(past, self.redactor.secret)
-        followers = [ObjectFollower(self._api, scopes, self._namespace, objects, live, self._now_ms).run()]
+        followers = [ObjectFollower(self._api, scopes, self._namespace, objects, live, self._now_ms).run(revision)]
         if requests:
             followers.append(requests.run(live, scopes))
         if self._local:
-            followers.append(ComponentFollower(*self._local, live, self._now_ms).run())
+            followers.append(ComponentFollower(*self._local, live, self._now_ms).run(past.members))
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(each) for each in followers]
             self._current.set_result(live)
@@ -87,18 +90,25 @@ class Recorder:
             except (*Unreachable, RequestRefused):
                 await asyncio.sleep(_RETRY_S)
 
-    async def _past(self) -> Timeline:
-        """Return what has happened in the last minutes, as far as the store and the logs still have it."""
+    async def _past(self) -> tuple[Timeline, int]:
+        """Return what the store and the logs still have of the last minutes, and its last revision; 0 without any."""
         start_ms = self._now_ms()
         if self._local:
             try:
                 since_ms = start_ms - _PAST_MS
                 records = await asyncio.to_thread(read, *self._local, since_ms)
                 self.redactor.add(await asyncio.to_thread(read_secrets, *self._local, records.versions))
-                return await asyncio.to_thread(build, records, new_redactor().secret, since_ms=since_ms)
+                past = await asyncio.to_thread(build, records, new_redactor().secret, since_ms=since_ms)
+                return _from_first_entry(past), max((version.revision for version in records.versions), default=0)
             except (CallError, ClusterError, OSError) as error:
                 log.warning("the past of the cluster cannot be read", reason=str(error))
-        return Timeline(cluster=self.cluster_name, start_ms=start_ms, end_ms=start_ms)
+        return Timeline(cluster=self.cluster_name, start_ms=start_ms, end_ms=start_ms), 0
+
+
+def _from_first_entry(past: Timeline) -> Timeline:
+    """Return a timeline without the time before the cluster existed."""
+    first_ms = min((entries[0].at_ms for entries in (past.changes, past.marks, past.members) if entries), default=0.0)
+    return msgspec.structs.replace(past, start_ms=min(max(past.start_ms, first_ms), past.end_ms))
 
 
 def _now_ms(directory: Path | None) -> float:

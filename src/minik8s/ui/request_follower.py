@@ -9,6 +9,7 @@ import msgspec
 from minik8s.cluster.calls.request_log import STARTED, logged_request
 from minik8s.cluster.processes.component_locks import audit_log
 from minik8s.cluster.records.cluster import Cluster
+from minik8s.timeline.requests import qualified_resource
 from minik8s.ui.growing_file import GrowingFile
 from minik8s.ui.live_timeline import LiveTimeline
 from minik8s.ui.visible import Scope, allows
@@ -31,6 +32,6 @@ class RequestFollower:
                     if event.get("stage") == STARTED:
                         continue
                     request = logged_request(event)
-                    if allows(scopes, request.resource.partition("/")[0], request.namespace):
+                    if allows(scopes, qualified_resource(request), request.namespace):
                         timeline.add_request(request)
             await asyncio.sleep(_LOOK_EVERY_S)

@@ -97,7 +97,11 @@ class PageServer:
 
     async def _timeline(self, request: web.Request) -> web.Response:
         position, document = (await self._recorder.timeline()).document()
-        headers = {"Minik8s-Position": str(position), "Minik8s-Faults": "yes" if self._faults else "no"}
+        headers = {
+            "Minik8s-Position": str(position),
+            "Minik8s-Faults": "yes" if self._faults else "no",
+            "Minik8s-Fault-Actions": ",".join(self._faults.actions if self._faults else ()),
+        }
         return web.Response(body=document, content_type="application/json", headers=headers)
 
     async def _changes(self, request: web.Request) -> web.StreamResponse:
@@ -119,7 +123,7 @@ class PageServer:
             return web.Response(status=400, text="name a pod: namespace and name")
         path = f"/api/v1/namespaces/{query['namespace']}/pods/{query['name']}/log"
         try:
-            log = await self._api.read(path, tailLines=_LOG_LINES)
+            log = await self._api.read(path, tailLines=_LOG_LINES, container=request.query.get("container", ""))
         except RequestRefused as error:
             return web.Response(status=error.code, text=str(error))
         except Unreachable as error:

@@ -8,6 +8,7 @@ import aiohttp
 import msgspec
 
 from minik8s.kit.net.http_client import open_session, read_start, read_whole
+from minik8s.timeline.document import qualified
 
 _BODY_BYTES_MAX = 1 << 30
 _MESSAGE_BYTES_MAX = 10_000
@@ -31,6 +32,11 @@ class ApiResource(msgspec.Struct, frozen=True):
     name: str
     kind: str
     is_namespaced: bool
+
+    @property
+    def qualified_name(self) -> str:
+        """The name with the group, such as deployments.apps."""
+        return qualified(self.name, self.group_version)
 
     def path(self, namespace: str = "") -> str:
         """Return the path of the list, in one namespace or everywhere."""

@@ -6,15 +6,15 @@ from typing import NamedTuple
 
 import msgspec
 
-from minik8s.timeline.document import ApiRequest, Timeline
+from minik8s.timeline.document import ApiRequest, Timeline, qualified
 
-_PATH = re.compile(r"/(?:api|apis/[^/]+)/[^/]+(?:/namespaces/([^/]+))?/([^/]+)")
+_PATH = re.compile(r"/(?:api/[^/]+|apis/([^/]+/[^/]+))(?:/namespaces/([^/]+))?/([^/]+)")
 
 
 class Scope(NamedTuple):
     """A resource that a user may read, in one namespace, or everywhere if that is empty."""
 
-    resource: str
+    resource: str  # with its group, such as deployments.apps
     namespace: str = ""
 
 
@@ -26,12 +26,12 @@ def allows(scopes: Collection[Scope], resource: str, namespace: str) -> bool:
 def allows_request(scopes: Collection[Scope], path: str) -> bool:
     """Whether the user may read what a request is about, according to its path."""
     match = _PATH.match(path)
-    return match is not None and allows(scopes, match[2], match[1] or "")
+    return match is not None and allows(scopes, qualified(match[3], match[1] or "v1"), match[2] or "")
 
 
 def visible(timeline: Timeline, scopes: Collection[Scope]) -> Timeline:
     """Return the timeline without the objects that the user may not read, and without requests about them."""
-    objects = [each for each in timeline.objects if allows(scopes, each.resource, each.namespace)]
+    objects = [each for each in timeline.objects if allows(scopes, each.qualified_resource, each.namespace)]
     object_numbers = {each.id: number for number, each in enumerate(objects)}
     requests: list[ApiRequest] = []
     request_numbers: dict[int | None, int] = {}

@@ -21,9 +21,10 @@ const COLORS = ["ink", "quiet", "line", "paper", "card", "ok", "wait", "bad", "f
 export class Axis {
   /**
    * @param {HTMLElement} element The slider, which contains the canvas. @param {Timeline} timeline
-   * @param {(atMs: number) => void} select
+   * @param {(atMs: number) => void} select @param {boolean} hasClock Whether it shows times of day, or since the start.
    */
-  constructor(element, timeline, select) {
+  constructor(element, timeline, select, hasClock) {
+    this.hasClock = hasClock;
     this.element = element;
     this.canvas = /** @type {HTMLCanvasElement} */ (element.querySelector("canvas"));
     this.hint = /** @type {HTMLElement} */ (element.querySelector(".hint"));
@@ -144,7 +145,7 @@ export class Axis {
     this.element.setAttribute("aria-valuemin", "0");
     this.element.setAttribute("aria-valuemax", String(Math.round(endMs - startMs)));
     this.element.setAttribute("aria-valuenow", String(Math.round(atMs - startMs)));
-    this.element.setAttribute("aria-valuetext", isLive ? "now" : `${offset(atMs - startMs)}, ${clock(atMs)}`);
+    this.element.setAttribute("aria-valuetext", isLive ? "now" : this.hasClock ? clock(atMs) : `${offset(atMs - startMs)}, ${clock(atMs)}`);
   }
 
   /** @param {number} atMs */
@@ -159,13 +160,19 @@ export class Axis {
     return Math.min(endMs, Math.max(startMs, atMs));
   }
 
+  /** @param {number} atMs @param {number} digits Of the fraction of a second. */
+  #time(atMs, digits) {
+    return this.hasClock ? clock(atMs).slice(0, digits ? 9 + digits : 8) : offset(atMs - this.timeline.document.startMs, digits);
+  }
+
   /** @param {CanvasRenderingContext2D} context @param {number} height */
   #ruler(context, height) {
     const {startMs} = this.timeline.document;
     const step = roundStep(this.toMs - this.fromMs, Math.max(2, this.width / 110));
     context.font = `11px ${this.font}`;
     context.textAlign = "center";
-    for (let atMs = startMs + Math.ceil((this.fromMs - startMs) / step) * step; atMs <= this.toMs; atMs += step) {
+    const zeroMs = this.hasClock ? 0 : startMs;
+    for (let atMs = zeroMs + Math.ceil((this.fromMs - zeroMs) / step) * step; atMs <= this.toMs; atMs += step) {
       const x = Math.round(this.#x(atMs)) + 0.5;
       context.strokeStyle = this.colors.line;
       context.beginPath();
@@ -173,7 +180,7 @@ export class Axis {
       context.lineTo(x, height - GAP);
       context.stroke();
       context.fillStyle = this.colors.quiet;
-      const text = this.isLive || step >= 36e5 ? clock(atMs).slice(0, 8) : offset(atMs - startMs, step < 1000 ? (step < 100 ? 2 : 1) : 0);
+      const text = step >= 36e5 ? clock(atMs).slice(0, 8) : this.#time(atMs, step < 1000 ? (step < 100 ? 2 : 1) : 0);
       if (x > this.gutter + 14 && x < this.gutter + this.width - 14) context.fillText(text, x, 9);
     }
   }
@@ -285,7 +292,7 @@ export class Axis {
   #handle(context, height) {
     const x = this.#x(this.atMs);
     if (x < this.gutter - 1 || x > this.gutter + this.width + 1) return;
-    const text = this.isLive ? "now" : offset(this.atMs - this.timeline.document.startMs, this.toMs - this.fromMs < 20_000 ? 2 : 1);
+    const text = this.isLive ? "now" : this.#time(this.atMs, this.toMs - this.fromMs < 20_000 ? 2 : 1);
     context.globalAlpha = 0.55;
     context.fillStyle = this.colors.card;
     context.fillRect(x, RULER - 4, this.gutter + this.width - x, height);

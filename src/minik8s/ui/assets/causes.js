@@ -1,6 +1,6 @@
 // Who made a change, and what led to it: from a pod back to the person, program or fault that began it.
 
-import {ENDED_BY_CLIENT, isFailed, isMap} from "./timeline.js";
+import {ENDED_BY_CLIENT, isFailed, isMap, kindOf} from "./timeline.js";
 import {inOneLine, differences, ownerOf, stateOf} from "./values.js";
 
 /**
@@ -88,7 +88,7 @@ export function causeOf(timeline, version) {
   if (version.change.type === "update" && !version.value.metadata?.deletionTimestamp) {
     for (let earlier = version.previous; earlier; earlier = earlier.previous) {
       // What a pod does follows from its owner, not from the node that it was given.
-      if (version.value.kind === "Pod" && ownerOf(version.value)) break;
+      if (kindOf(version.value) === "Pod" && ownerOf(version.value)) break;
       if (isDecision(earlier) && earlier.change.request !== version.change.request) return {version: earlier};
     }
     if (!isDecision(version) && !ownerOf(version.value)) return null;
@@ -101,7 +101,8 @@ export function causeOf(timeline, version) {
 
 /** @param {Timeline} timeline @param {Version} version @returns {Mark | null} The fault of a node that broke an object on it. */
 function faultBehind(timeline, version) {
-  const {kind, metadata, spec} = version.value;
+  const {metadata, spec} = version.value;
+  const kind = kindOf(version.value);
   const node = kind === "Node" ? metadata?.name : kind === "Pod" ? spec?.nodeName : "";
   if (!node || (stateOf(version.value).level === "ok" && !version.isDeleted)) return null;
   return timeline.document.marks.findLast((mark) => {

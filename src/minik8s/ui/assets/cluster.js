@@ -15,6 +15,8 @@ import {ownerOf, stateOf} from "./values.js";
 const NAMED_PODS_MAX = 60;
 const ROWS_MAX = 60;
 const PODS_MAX = 24;
+/** Members report their logs at different moments. So a follower is only behind if it lacks entries of this age. */
+const BEHIND_MS = 1000;
 const byName = new Intl.Collator(undefined, {numeric: true}).compare;
 
 /** @param {View} view @returns {Description[]} */
@@ -23,8 +25,8 @@ export function clusterSections(view) {
   const pods = timeline.list("Pod", atMs);
   return [
     h("h2", {key: "title"}, view.isLive ? "The cluster now" : `The cluster at ${view.moment(atMs)}`),
-    h("section", {key: "control", "aria-label": "Control plane"}, ...controlPlane(view)),
     h("section", {key: "nodes"}, ...nodes(view, pods)),
+    h("section", {key: "control", "aria-label": "Control plane"}, ...controlPlane(view)),
     h("section", {key: "workloads"}, ...workloads(view, pods)),
     h("section", {key: "services"}, ...services(view, pods)),
   ];
@@ -37,14 +39,14 @@ function controlPlane(view) {
     const samples = timeline.members.get(name) ?? [];
     return samples[lastBefore(samples, atMs)] ?? [];
   });
-  const most = Math.max(0, ...members.map((member) => member.logIndex));
+  const ofLeader = timeline.members.get(members.find(({role}) => role === "leader")?.name ?? "") ?? [];
+  const expected = ofLeader[lastBefore(ofLeader, atMs - BEHIND_MS)]?.logIndex ?? 0;
   const cards = members.map(({name, role, term, logIndex, commitIndex}) => {
     const state = stateOfComponent(view, name);
-    const behind = logIndex ? most - logIndex : 0;
+    const behind = logIndex && role === "follower" ? expected - logIndex : 0;
     return h(`article.member.${role}`, {key: name, "data-name": name},
-      h("h3", {}, name, h("span.role", {}, state === "running" ? role : state)),
+      h("h3", {}, name, state === "running" && behind > 0 ? h("span.behind", {}, `${behind} behind`) : h("span.role", {}, state === "running" ? role : state)),
       h("dl", {}, ...pairs([["term", term], ["log", logIndex || "–"], ["committed", commitIndex || "–"]])),
-      behind > 0 && role !== "down" && h("p.behind", {}, `${behind} behind`),
       faultButtons(view, name));
   });
   const others = [...timeline.components.keys()].filter((name) => !timeline.members.has(name)).sort();
@@ -55,7 +57,7 @@ function controlPlane(view) {
     const level = component.state === "running" ? "ok" : component.state === "paused" ? "wait" : "bad";
     const text = [name, component.state !== "running" && ` ${component.state}`, component.restarts > 0 && ` ↻${component.restarts}`];
     const title = `${name}: ${component.state}, restarted ${component.restarts} times`;
-    if (!view.canFault) return [h(`span.chip.${level}`, {key: name, title}, ...text)];
+    if (!view.faults.length) return [h(`span.chip.${level}`, {key: name, title}, ...text)];
     return [h("details.chip-menu", {key: name, "data-name": name}, h(`summary.chip.${level}`, {title}, ...text), faultButtons(view, name))];
   });
   return [
@@ -72,9 +74,9 @@ function stateOfComponent(view, name) {
 
 /** @param {View} view @param {string} name @returns {Description | null} Buttons that break a component of a live cluster. */
 function faultButtons(view, name) {
-  if (!view.canFault || !view.isLive) return null;
+  if (!view.faults.length || !view.isLive) return null;
   const state = stateOfComponent(view, name);
-  const isPartitionable = /^(store|apiserver)-/.test(name);
+  const isPartitionable = view.faults.includes("partition") && /^(store|apiserver)-/.test(name);
   const button = (/** @type {string} */ text, /** @type {string} */ action) =>
     h("button.small", {key: action, type: "button", "data-action": action, "aria-label": `${text} ${name}`, onclick: () => view.fault(action, name)}, text);
   return h("div.faults", {key: "faults"}, ...(state !== "running"

@@ -1,7 +1,7 @@
 // What the lanes of the time axis show. No canvas here: each lane is a list of spans, ticks, or counts.
 
 import {faultText, isFailure} from "./causes.js";
-import {isRollingOut, stateOf} from "./values.js";
+import {ROLLED_OUT, isRelapse, isRollingOut, stateOf} from "./values.js";
 import {lastBefore} from "./timeline.js";
 
 /**
@@ -106,17 +106,21 @@ function programSpans(timeline) {
 function rolloutSpans(timeline) {
   /** @type {Span[]} */
   const spans = [];
-  for (const kind of ["Deployment", "StatefulSet", "DaemonSet"]) {
+  for (const kind of ROLLED_OUT) {
     for (const item of timeline.kinds.get(kind) ?? []) {
       /** @type {Span | null} */
-      let current = null;
-      for (const {atMs, value, isDeleted} of timeline.versions[item.id]) {
-        const isBusy = !isDeleted && isRollingOut(value);
-        if (isBusy && !current) spans.push(current = {atMs, untilMs: null, color: "wait", text: item.name, row: 0});
-        else if (!isBusy && current) {
-          current.untilMs = atMs;
-          current.color = "ok";
-          current = null;
+      let span = null;
+      /** @type {import("./timeline.js").Version | null} The version with which the span has ended. */
+      let end = null;
+      for (const version of timeline.versions[item.id]) {
+        const {atMs, value, isDeleted} = version;
+        if (!isDeleted && isRollingOut(value)) {
+          if (!span || (end && !isRelapse(end, version))) spans.push(span = {atMs, untilMs: null, color: "wait", text: item.name, row: 0});
+          Object.assign(span, {untilMs: null, color: "wait"});
+          end = null;
+        } else if (span && !end) {
+          Object.assign(span, {untilMs: atMs, color: isDeleted ? "wait" : "ok"});
+          end = version;
         }
       }
     }

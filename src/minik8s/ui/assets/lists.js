@@ -52,11 +52,11 @@ export class Lists {
         this.refresh();
       }),
       h("div.filter", {key: "filter"},
-        h("input", {type: "search", placeholder: "Filter by name, kind or author", "aria-label": "Filter", oninput: (/** @type {any} */ event) => {
+        h("input", {type: "search", placeholder: "Name, kind, namespace or author", "aria-label": "Filter", oninput: (/** @type {any} */ event) => {
           this.filter = event.target.value.toLowerCase();
           this.refresh();
         }}),
-        this.tab === "changes" && h("label", {key: "routine"}, h("input", {type: "checkbox", onchange: (/** @type {any} */ event) => {
+        (this.tab === "changes" || this.tab === "objects") && h("label", {key: "routine"}, h("input", {type: "checkbox", checked: this.hasRoutine, onchange: (/** @type {any} */ event) => {
           this.hasRoutine = event.target.checked;
           this.refresh();
         }}), "Leases, Events")),
@@ -78,7 +78,8 @@ export class Lists {
   /** @param {View} view @param {Moment[]} moments @returns {Row[]} */
   #rows(view, moments) {
     const {timeline} = view;
-    const isMeant = (/** @type {string[]} */ ...texts) => !this.filter || texts.join(" ").toLowerCase().includes(this.filter);
+    const words = this.filter.split(" ").filter(Boolean);
+    const isMeant = (/** @type {string[]} */ ...texts) => words.every((word) => texts.some((text) => text.toLowerCase().includes(word)));
     if (this.tab === "moments") {
       return moments.filter((each) => isMeant(each.text, each.detail, each.type)).map((each) => ({atMs: each.atMs, draw: () => momentRow(view, each)}));
     }
@@ -97,7 +98,7 @@ export class Lists {
       });
     }
     return timeline.document.objects
-      .filter((item) => (this.filter || !ROUTINE.has(item.kind)) && isMeant(item.kind, item.namespace, item.name))
+      .filter((item) => (this.hasRoutine || !ROUTINE.has(item.kind)) && isMeant(item.kind, item.namespace, item.name))
       .sort((one, other) => one.kind.localeCompare(other.kind) || one.namespace.localeCompare(other.namespace) || one.name.localeCompare(other.name))
       .map((item) => ({atMs: 0, draw: () => objectRow(view, item)}));
   }

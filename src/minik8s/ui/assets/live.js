@@ -1,5 +1,7 @@
 // The connection of a served page: follows the cluster by server-sent events, injects faults, and reads logs.
 
+import {containerOf} from "./values.js";
+
 /**
  * @typedef {import("./main.js").View} View
  * @typedef {{view: View, set: (changes: Partial<View>) => void, replace: (data: any) => void, add: (part: any) => void}} LivePage
@@ -25,10 +27,9 @@ export class Live {
     this.page = page;
     this.status = /** @type {HTMLElement} */ (document.getElementById("connection"));
     this.message = /** @type {HTMLElement} */ (document.getElementById("message"));
-    this.logsOf = "";
     this.messageTimer = 0;
     this.#start();
-    setInterval(() => this.#readLogs(), LOGS_EVERY_MS);
+    setInterval(() => this.readLogs(), LOGS_EVERY_MS);
   }
 
   /** Reads the whole timeline, and then follows its changes. */
@@ -37,7 +38,7 @@ export class Live {
       const response = await fetch(address("timeline"));
       if (!response.ok) throw new Error(await response.text());
       this.page.replace(await response.json());
-      this.page.set({canFault: response.headers.get("Minik8s-Faults") === "yes"});
+      this.page.set({faults: (response.headers.get("Minik8s-Fault-Actions") ?? "").split(",").filter(Boolean)});
       this.#follow(response.headers.get("Minik8s-Position") ?? "0");
     } catch (error) {
       this.#say(`not connected: ${error instanceof Error ? error.message : error}`);
@@ -88,12 +89,15 @@ export class Live {
   }
 
   /** Reads the log of the selected pod, if it is visible. */
-  async #readLogs() {
-    const {selected, tab, timeline} = this.page.view;
+  async readLogs() {
+    const {view} = this.page;
+    const {selected, tab, timeline, container} = view;
     if (selected === null || tab !== "logs") return;
     const {namespace, name, kind} = timeline.document.objects[selected];
     if (kind !== "Pod") return;
-    const response = await fetch(address("logs", {namespace, name})).catch(() => null);
-    if (response && this.page.view.selected === selected) this.page.set({logs: await response.text()});
+    const pod = timeline.versions[selected].at(-1)?.value ?? {};
+    const url = address("logs", {namespace, name, container: containerOf(pod, container)});
+    const logs = await fetch(url).then((response) => response.text()).catch(() => null);
+    if (logs !== null && view.selected === selected && view.container === container) this.page.set({logs});
   }
 }

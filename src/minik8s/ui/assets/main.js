@@ -14,14 +14,15 @@ import {Timeline} from "./timeline.js";
 /**
  * What the parts of the page show, and how they change it.
  * @typedef {{
- *   timeline: Timeline, atMs: number, isLive: boolean, isServed: boolean, canFault: boolean, selected: number | null,
- *   tab: string, logs: string, moment: (atMs: number) => string,
+ *   timeline: Timeline, atMs: number, isLive: boolean, isServed: boolean, faults: string[], selected: number | null,
+ *   tab: string, container: string, logs: string | null, moment: (atMs: number) => string,
  *   go: (atMs: number) => void, open: (object: number | null) => void, show: (tab: string) => void,
- *   fault: (action: string, target: string) => void,
+ *   showLogs: (container: string) => void, fault: (action: string, target: string) => void,
  * }} View
  */
 
 const LIVE_SPAN_MS = 60_000;
+const URL_DELAY_MS = 200;
 /** What a served page shows until it has read the timeline. */
 const NOTHING = {format: 1, title: "", summary: "", startMs: Date.now(), endMs: Date.now(), objects: [], changes: [], requests: [], marks: [], members: [], components: []};
 
@@ -51,28 +52,31 @@ class Page {
     /** When the lists and sections may be drawn again. */
     this.restMs = 0;
     this.restTimer = 0;
+    this.urlTimer = 0;
     /** @type {View} */
     this.view = {
       timeline: new Timeline(data),
       atMs: data.endMs,
       isLive: this.isServed,
       isServed: this.isServed,
-      canFault: false,
+      faults: [],
       selected: null,
       tab: "changes",
-      logs: "",
+      container: "",
+      logs: null,
       moment: (atMs) => (this.isServed ? clock(atMs) : offset(atMs - this.view.timeline.document.startMs, 2)),
       go: (atMs) => this.go(atMs),
-      open: (object) => this.set({selected: object, logs: ""}),
-      show: (tab) => this.set({tab}),
+      open: (object) => this.#select({selected: object, container: "", logs: null}),
+      show: (tab) => this.#select({tab}),
+      showLogs: (container) => this.#select({container, logs: null}),
       fault: (action, target) => this.live?.fault(action, target),
     };
     this.story = new Story(this.view.timeline);
-    this.axis = new Axis(part("axis"), this.view.timeline, (atMs) => this.go(atMs));
+    this.axis = new Axis(part("axis"), this.view.timeline, (atMs) => this.go(atMs), this.isServed);
     this.lists = new Lists(part("list-head"), part("list"), () => this.refresh());
     this.live = this.isServed ? new Live(this) : null;
     this.#listen();
-    if (!this.isServed) this.#selectCause();
+    if (!this.isServed) this.#selectFromUrl() || this.#selectCause();
     this.refresh();
   }
 
@@ -82,6 +86,7 @@ class Page {
    */
   replace(data) {
     const old = this.view.selected === null ? null : this.view.timeline.document.objects[this.view.selected];
+    const isFirst = !this.view.timeline.document.objects.length;
     const timeline = new Timeline(data);
     this.view.timeline = timeline;
     this.known = "";
@@ -89,7 +94,36 @@ class Page {
     this.story = new Story(timeline);
     this.axis.use(timeline);
     this.lists.forget();
+    if (isFirst) this.#selectFromUrl();
     this.refresh();
+  }
+
+  /** @returns {boolean} Whether the URL has a selection. */
+  #selectFromUrl() {
+    const fragment = new URLSearchParams(location.hash.slice(1));
+    const item = this.view.timeline.byUid.get(fragment.get("object") ?? "");
+    const atMs = Number(fragment.get("at"));
+    if (item) this.set({selected: item.id, tab: fragment.get("tab") ?? "changes"});
+    if (atMs) this.go(atMs);
+    return Boolean(item || atMs);
+  }
+
+  /** Puts the selection into the URL once it rests, as browsers limit how often that may change. */
+  #rememberInUrl() {
+    clearTimeout(this.urlTimer);
+    this.urlTimer = setTimeout(() => {
+      const {selected, tab, atMs, isLive, timeline} = this.view;
+      const object = selected === null ? {} : {object: timeline.document.objects[selected].uid, tab};
+      const fragment = new URLSearchParams(Object.entries({...object, ...(isLive ? {} : {at: String(atMs)})}));
+      history.replaceState(null, "", `#${fragment}`);
+    }, URL_DELAY_MS);
+  }
+
+  /** @param {Partial<View>} changes */
+  #select(changes) {
+    this.set(changes);
+    this.#rememberInUrl();
+    this.live?.readLogs();
   }
 
   /** Begins with what does not work at the end, or else with the first fault that hit an object. */
@@ -123,10 +157,11 @@ class Page {
   go(atMs) {
     const {startMs, endMs} = this.view.timeline.document;
     this.set({atMs: Math.min(endMs, Math.max(startMs, atMs)), isLive: false});
+    this.#rememberInUrl();
   }
 
   follow() {
-    this.set({isLive: true});
+    this.#select({isLive: true});
   }
 
   /** Draws the page before the next frame. */
@@ -226,6 +261,7 @@ class Page {
       event.preventDefault();
       keys[event.key]();
     });
+    addEventListener("hashchange", () => this.#selectFromUrl());
     const isDark = matchMedia("(prefers-color-scheme: dark)");
     const recolor = () => {
       this.axis.forgetColors();

@@ -4,7 +4,7 @@ import {authorOf, causesOf, responseTo, whatChanged} from "./causes.js";
 import {objectButton} from "./cluster.js";
 import {h} from "./elements.js";
 import {isMap, lastBefore} from "./timeline.js";
-import {brief, differences, ownerOf, stateOf, toYaml} from "./values.js";
+import {brief, containerOf, containersOf, differences, ownerOf, stateOf, toYaml} from "./values.js";
 
 /**
  * @typedef {import("./main.js").View} View
@@ -108,8 +108,20 @@ function content(view, tab, item, versions, index) {
   const version = versions[index];
   if (tab === "yaml") return [h("pre", {}, version ? toYaml(withoutNoise(version.value)) : "It does not exist at this moment.")];
   if (tab === "events") return events(view, item);
-  if (tab === "logs") return [h("pre", {"aria-live": "off"}, view.logs || "No output.")];
+  if (tab === "logs") return logs(view, version?.value ?? {});
   return changes(view, versions, index);
+}
+
+/** @param {View} view @param {import("./timeline.js").Value} pod @returns {Child[]} */
+function logs(view, pod) {
+  const names = containersOf(pod);
+  const button = (/** @type {string} */ name) => h("button.small", {
+    type: "button", "data-container": name, "aria-pressed": String(name === containerOf(pod, view.container)), onclick: () => view.showLogs(name),
+  }, name);
+  return [
+    names.length > 1 && h("div.containers", {role: "group", "aria-label": "Containers"}, ...names.map(button)),
+    h("pre", {"aria-live": "off"}, view.logs === null ? "Reading …" : view.logs || "No output."),
+  ];
 }
 
 /** @param {import("./timeline.js").Value} value */

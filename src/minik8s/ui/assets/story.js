@@ -1,7 +1,7 @@
 // What a reader has to know of a run: its key moments in order, and what does not work at a moment, with the cause.
 
 import {authorOf, causesOf, faultText, isFailure, isOfComponent, whatChanged} from "./causes.js";
-import {isRollingOut, ownerOf, stateOf} from "./values.js";
+import {STABLE_MS, isRelapse, isRollingOut, ownerOf, stateOf} from "./values.js";
 
 /**
  * @typedef {import("./timeline.js").Timeline} Timeline
@@ -27,6 +27,8 @@ export class Story {
     this.moments = [];
     /** @type {Map<string, Moment>} The last moment of each sort, to which the same that follows soon is added. */
     this.last = new Map();
+    /** @type {Map<number, Version>} The version that has completed the last rollout of each workload. */
+    this.completed = new Map();
     this.seen = {marks: 0, requests: 0, changes: 0};
     this.failures = 0;
   }
@@ -34,7 +36,7 @@ export class Story {
   /** @returns {Moment[]} */
   update() {
     const {marks, requests} = this.timeline.document;
-    const count = this.moments.length;
+    const last = this.moments.at(-1);
     for (; this.seen.marks < marks.length; this.seen.marks += 1) {
       const {atMs, untilMs, type, text, component, object} = marks[this.seen.marks];
       this.#add({atMs, untilMs, type, text, object: object ?? null, key: `${type} ${component} ${text}`});
@@ -45,7 +47,7 @@ export class Story {
     }
     // A fault comes after the change that its request made at the same time.
     const isFault = (/** @type {Moment} */ {type}) => Number(type === "fault");
-    if (this.moments.length > count) this.moments.sort((one, other) => one.atMs - other.atMs || isFault(one) - isFault(other));
+    if (this.moments.at(-1) !== last) this.moments.sort((one, other) => one.atMs - other.atMs || isFault(one) - isFault(other));
     return this.moments;
   }
 
@@ -108,8 +110,18 @@ export class Story {
     } else if (previous && item.kind === "Node" && state.level === "ok" && stateOf(previous.value).level === "bad") {
       this.#add({atMs, type: "well", text: `Node ${item.name} is Ready again`, object, key: `${object} ready`});
     }
-    if (previous && isRollingOut(previous.value) && !isRollingOut(value)) {
-      this.#add({atMs, type: "well", text: `rollout of ${item.kind} ${item.name} is complete`, object, key: `${object} rollout ${atMs}`});
+    if (previous && isRollingOut(previous.value) !== isRollingOut(value)) this.#rollout(item, version);
+  }
+
+  /** @param {Item} item @param {Version} version The version with which a rollout begins or ends. */
+  #rollout({id, kind, name}, version) {
+    const keyOf = (/** @type {Version} */ {change}) => `${id} rollout ${change.revision}`;
+    const complete = this.completed.get(id);
+    if (!isRollingOut(version.value)) {
+      this.completed.set(id, version);
+      this.#add({atMs: version.atMs, type: "well", text: `rollout of ${kind} ${name} is complete`, object: id, key: keyOf(version)});
+    } else if (complete && isRelapse(complete, version)) {
+      this.moments = this.moments.filter(({key}) => key !== keyOf(complete));
     }
   }
 }
@@ -148,7 +160,7 @@ export function problemsAt(timeline, atMs) {
     for (const {item, value} of timeline.list(kind, atMs)) {
       const state = stateOf(value);
       if (state.level === "ok" || state.level === "idle" || explained.has(item.uid)) continue;
-      const since = startOf(timeline, item, atMs, state.text);
+      const since = startOf(timeline, item, atMs);
       if (state.level === "wait" && (atMs - since.atMs < LONG_MS || value.metadata?.deletionTimestamp)) continue;
       const owner = ownerOf(value);
       for (let above = owner; above; above = ownerOf(timeline.valueAt(timeline.byUid.get(above.uid) ?? item, atMs) ?? {})) {
@@ -170,12 +182,15 @@ export function problemsAt(timeline, atMs) {
 }
 
 /**
- * The version since which an object is in its state, apart from how its text varies.
- * @param {Timeline} timeline @param {Item} item @param {number} atMs @param {string} text @returns {Version}
+ * The version since which an object is in its state, apart from how its text varies, and from short recoveries.
+ * @param {Timeline} timeline @param {Item} item @param {number} atMs @returns {Version}
  */
-function startOf(timeline, item, atMs, text) {
-  let version = /** @type {Version} */ (timeline.versionAt(item, atMs));
-  const level = stateOf(version.value).level;
-  while (version.previous && stateOf(version.previous.value).level === level) version = version.previous;
-  return version;
+function startOf(timeline, item, atMs) {
+  let start = /** @type {Version} */ (timeline.versionAt(item, atMs));
+  const {level} = stateOf(start.value);
+  for (let version = start.previous; version; version = version.previous) {
+    if (stateOf(version.value).level === level) start = version;
+    else if (start.atMs - version.atMs >= STABLE_MS) break;
+  }
+  return start;
 }

@@ -53,6 +53,22 @@ export function lastBefore(list, atMs) {
   return low - 1;
 }
 
+/** The API groups of the kinds whose meaning the page knows. */
+const GROUPS = new Map(Object.entries({
+  Pod: "", Node: "", Service: "", Event: "", Endpoints: "", PersistentVolumeClaim: "", ReplicationController: "",
+  Deployment: "apps", StatefulSet: "apps", DaemonSet: "apps", ReplicaSet: "apps", Job: "batch", CronJob: "batch",
+  EndpointSlice: "discovery.k8s.io", Lease: "coordination.k8s.io",
+}));
+
+/**
+ * The kind of an object. A custom kind with the name of a built-in one gets its group: Service.serving.knative.dev.
+ * @param {{kind?: string, apiVersion?: string}} value @returns {string}
+ */
+export function kindOf({kind = "", apiVersion = ""}) {
+  const group = apiVersion.includes("/") ? apiVersion.split("/")[0] : "";
+  return group && (GROUPS.get(kind) ?? group) !== group ? `${kind}.${group}` : kind;
+}
+
 const LISTS = /** @type {const} */ (["objects", "changes", "requests", "members", "components"]);
 
 /** A timeline document, with the value of each version. Live pages add further parts to it. */
@@ -108,6 +124,7 @@ export class Timeline {
   /** @param {Partial<TimelineDocument>} part */
   #index(part) {
     for (const item of part.objects ?? []) {
+      item.kind = kindOf(item);
       this.versions[item.id] = [];
       this.byUid.set(item.uid, item);
       group(this.kinds, item.kind).push(item);

@@ -1,6 +1,6 @@
 // What is in an object: its state in a word, its differences from another version, and its YAML.
 
-import {isMap} from "./timeline.js";
+import {isMap, kindOf} from "./timeline.js";
 
 /**
  * @typedef {import("./timeline.js").Value} Value
@@ -22,7 +22,7 @@ export function stateOf(value) {
 /** @param {Value} value @returns {State} */
 function describe(value) {
   if (value.metadata?.deletionTimestamp) return {level: "wait", text: "Terminating"};
-  return STATES[value.kind]?.(value) ?? {level: "idle", text: ""};
+  return STATES[kindOf(value)]?.(value) ?? {level: "idle", text: ""};
 }
 
 /** @type {Record<string, (value: Value) => State>} */
@@ -87,10 +87,22 @@ function replicaState(workload) {
   return {level: "wait", text: isUpdating ? `rollout not complete, ${Math.min(updated, wanted)} of ${wanted} updated` : `${ready}/${wanted} ready`};
 }
 
+export const ROLLED_OUT = ["Deployment", "StatefulSet", "DaemonSet"];
+/** What works for less than this time has not recovered: a container that crashes again and again is ready at each start. */
+export const STABLE_MS = 10_000;
+
+/**
+ * Whether a workload is unavailable again, soon after its rollout seemed to be complete.
+ * @param {import("./timeline.js").Version} complete @param {import("./timeline.js").Version} later
+ */
+export function isRelapse(complete, later) {
+  return later.atMs - complete.atMs < STABLE_MS && later.value.metadata.generation === complete.value.metadata.generation;
+}
+
 /** @param {Value} workload @returns {boolean} Whether a Deployment, StatefulSet or DaemonSet replaces pods. */
 export function isRollingOut(workload) {
   const {spec = {}, status = {}, metadata = {}} = workload;
-  if (workload.kind === "ReplicaSet" || !metadata.generation) return false;
+  if (!ROLLED_OUT.includes(kindOf(workload)) || !metadata.generation) return false;
   if ((status.observedGeneration ?? 0) < metadata.generation) return true;
   if (workload.kind === "DaemonSet") {
     const wanted = status.desiredNumberScheduled ?? 0;
@@ -99,6 +111,17 @@ export function isRollingOut(workload) {
   const wanted = spec.replicas ?? 1;
   const updated = status.updatedReplicas ?? 0;
   return updated < wanted || (status.replicas ?? 0) > updated || (status.availableReplicas ?? 0) < wanted;
+}
+
+/** @param {Value} pod @returns {string[]} The names of all its containers. */
+export function containersOf({spec = {}}) {
+  return [...(spec.containers ?? []), ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])].map(({name}) => name);
+}
+
+/** @param {Value} pod @param {string} chosen @returns {string} The chosen container, or else the one that `kubectl logs` takes. */
+export function containerOf(pod, chosen) {
+  const names = containersOf(pod);
+  return [chosen, pod.metadata?.annotations?.["kubectl.kubernetes.io/default-container"]].find((name) => names.includes(name)) ?? names[0] ?? "";
 }
 
 /** @param {Value} value @param {string} type @returns {string | undefined} */
