@@ -1,0 +1,88 @@
+"""The tour of the README works outside of the checkout: on each Python, with each installer, and with the newest and
+the lowest dependencies that pyproject.toml admits. It uses `minik8s kubectl`, as a machine without kubectl does."""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from tests import readme
+
+pytestmark = pytest.mark.installation
+
+_TOOLS = Path(sys.executable).parent
+_UV = _TOOLS / "uv"
+
+Installer = Callable[[Path, Path, Path], Path]
+"""Takes a Python, the repository and an empty directory. Returns the directory that has the command `minik8s`."""
+
+
+def pip_from_wheel(python: Path, repository: Path, directory: Path) -> Path:
+    _run(python, "-m", "venv", directory)
+    _run(directory / "bin/pip", "install", _wheel(repository))
+    return directory / "bin"
+
+
+def pip_from_git(python: Path, repository: Path, directory: Path) -> Path:
+    _run(python, "-m", "venv", directory)
+    _run(directory / "bin/pip", "install", f"git+file://{repository}")
+    return directory / "bin"
+
+
+def pipx(python: Path, repository: Path, directory: Path) -> Path:
+    places = {f"PIPX_{name}": str(directory / name) for name in ("HOME", "BIN_DIR", "MAN_DIR")}
+    _run(_TOOLS / "pipx", "install", "--python", python, _wheel(repository), **places)
+    return directory / "BIN_DIR"
+
+
+def uv_tool(python: Path, repository: Path, directory: Path) -> Path:
+    places = {"UV_TOOL_DIR": str(directory / "tools"), "UV_TOOL_BIN_DIR": str(directory / "bin")}
+    _run(_UV, "tool", "install", "--python", python, _wheel(repository), **places)
+    return directory / "bin"
+
+
+def lowest_versions(python: Path, repository: Path, directory: Path) -> Path:
+    """Of each dependency, the lowest version that has a wheel for this Python."""
+    _run(_UV, "venv", "--python", python, directory)
+    install = (_UV, "pip", "install", "--python", directory / "bin/python")
+    wheels = ("--only-binary", ":all:", "--no-binary", "pysyncobj")
+    _run(*install, *wheels, "--resolution", "lowest-direct", "-r", repository / "pyproject.toml")
+    _run(*install, "--no-deps", _wheel(repository))
+    return directory / "bin"
+
+
+_NEWEST = {"3.11": pip_from_git, "3.12": pipx, "3.13": uv_tool, "3.14": pip_from_wheel}
+
+
+@pytest.mark.parametrize(
+    ("version", "install"), [(version, way) for version, newest in _NEWEST.items() for way in (newest, lowest_versions)]
+)
+def test_the_tour_works(version: str, install: Installer, repository: Path, home: Path) -> None:
+    commands = install(_python(version, home / "python"), repository, home / "installation")
+    (commands / "kubectl").write_text('#!/bin/sh\nexec minik8s kubectl "$@"\n')
+    (commands / "kubectl").chmod(0o755)
+    readme.run_tour(home, f"{commands}:/usr/local/bin:/usr/bin:/bin")
+
+
+def _python(version: str, directory: Path) -> Path:
+    """A portable build of Python: these lack calls that the builds of distributions have."""
+    if shutil.which("micromamba"):
+        _run("micromamba", "create", "-y", "-p", directory, "-c", "conda-forge", f"python={version}")
+        return directory / "bin/python"
+    _run(_UV, "python", "install", "--no-bin", "--install-dir", directory, version)
+    return next(directory.glob("*/bin/python3"))
+
+
+def _wheel(repository: Path) -> Path:
+    if not (repository / "dist").exists():
+        _run(_UV, "build", repository)  # It builds the wheel from the source distribution, and so checks both.
+    return next(repository.glob("dist/*.whl"))
+
+
+def _run(*line: str | Path, **variables: str) -> None:
+    done = subprocess.run(line, env=os.environ | variables, capture_output=True, text=True)
+    assert done.returncode == 0, f"{line}\n{done.stdout}{done.stderr}"
