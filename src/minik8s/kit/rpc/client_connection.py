@@ -216,7 +216,8 @@ class ClientConnection(BufferedConnection):
     def _leave(self) -> None:
         self.is_open = False
         self.write_buffer.flush()
-        self._transport.close()
+        if not self._transport.is_closing():  # Python 3.11.2 cannot abort a TLS transport that was closed twice.
+            self._transport.close()
 
     def _give_up(self) -> None:
         self._why = "the server does not respond to pings" if self.ready.done() else "the server does not respond"

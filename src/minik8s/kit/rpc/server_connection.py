@@ -266,7 +266,8 @@ class ServerConnection(BufferedConnection):
 
     def _leave(self) -> None:
         self.write_buffer.flush()
-        self._transport.close()
+        if not self._transport.is_closing():  # Python 3.11.2 cannot abort a TLS transport that was closed twice.
+            self._transport.close()
 
     def _start(self, call: ServerCall, work: Coroutine[Any, Any, None]) -> None:
         call.task = task = self._loop.create_task(work)
