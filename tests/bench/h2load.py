@@ -8,6 +8,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+_SECONDS_MAX = 10
 _WARM_UP_S_MAX = 1
 
 
@@ -54,7 +55,10 @@ async def _run(url: str, options: tuple[str, ...], clients: int, seconds: float)
             stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
         )  # fmt: skip
         output = (await process.communicate())[0].decode()
-        return _read(output, log)
+        if " 0 succeeded, 0 failed, 0 errored" not in output or seconds >= _SECONDS_MAX:
+            return _read(output, log)
+    # On a busy machine, a short run can end before the first response.
+    return await _run(url, options, clients, 2 * seconds)
 
 
 def _read(output: str, log: Path) -> Load:

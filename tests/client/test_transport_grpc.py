@@ -22,6 +22,7 @@ from minik8s.control.apiserver.request_lifecycle import CallsConfig, RequestLife
 from minik8s.kit.crypto.tls import Authority, server_context
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.harness import local_api
+from tests.sim.store.virtual_loop import run as run_virtual
 
 pytestmark = pytest.mark.slow
 TOKENS = TokenFile(((b"open-sesame", User("kubernetes-admin", ("system:masters",))),))
@@ -220,7 +221,7 @@ def test_no_call_outlasts_its_time_while_servers_are_silent_in_turns():
         for listener in listeners:
             listener.close()
 
-    asyncio.run(main())
+    run_virtual(main())
 
 
 def test_a_server_that_falls_silent_is_noticed_by_its_watchers_and_reads_go_elsewhere(tmp_path):

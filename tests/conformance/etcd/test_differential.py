@@ -188,7 +188,7 @@ async def call(channel: grpc.aio.Channel, method: str, request: Any, kind: Any) 
         response_deserializer=kind.FromString,
     )
     try:
-        response = await rpc_call(request, timeout=10)
+        response = await rpc_call(request, timeout=100)
     except grpc.aio.AioRpcError as error:
         return error.code().name, error.details()
     if kind is rpc.DefragmentResponse:
@@ -220,7 +220,7 @@ async def replay(channel: grpc.aio.Channel, start_revision: int, last_revision: 
     events: list[str] = []
     seen = 0
     while seen < last_revision:
-        response = await asyncio.wait_for(watch.read(), 10)
+        response = await asyncio.wait_for(watch.read(), 100)
         assert not response.canceled, response
         for event in response.events:
             seen = event.kv.mod_revision

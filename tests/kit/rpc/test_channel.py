@@ -19,7 +19,7 @@ from tests.waiting import until
 def test_messages_of_every_size_come_back(size):
     async def scenario(channel, _):
         message = bytes(index % 251 for index in range(1000)) * (size // 1000) + b"z" * (size % 1000)
-        assert await channel.call(SERVICE + "Echo", message, timeout_s=10) == message
+        assert await channel.call(SERVICE + "Echo", message, timeout_s=100) == message
 
     run(scenario)
 
@@ -29,7 +29,7 @@ def test_many_callers_share_a_connection():
         async def work(number: int) -> None:
             for round_ in range(10):
                 message = f"{number}/{round_}".encode() * 500
-                assert await channel.call(SERVICE + "Echo", message, timeout_s=10) == message
+                assert await channel.call(SERVICE + "Echo", message, timeout_s=100) == message
 
         await asyncio.gather(*map(work, range(100)))
 

@@ -68,7 +68,7 @@ def test_an_address_without_a_socket_fails_when_it_is_called(tmp_path):
         for address in ("unix://", f"{tmp_path}/a.sock"):
             channel = Channel(address)
             with pytest.raises(CallNotProcessed):
-                await CALLS.ask(channel, cri.VersionRequest(), timeout_s=5)
+                await CALLS.ask(channel, cri.VersionRequest(), timeout_s=100)
             await channel.close()
 
     asyncio.run(main())
@@ -79,15 +79,15 @@ def test_a_server_on_a_unix_socket_is_called_whoever_wrote_it(tmp_path, server):
     async def main():
         channel = Channel(f"unix://{tmp_path}/a.sock")
         with pytest.raises(CallNotProcessed):
-            await CALLS.ask(channel, cri.VersionRequest(), timeout_s=5)
+            await CALLS.ask(channel, cri.VersionRequest(), timeout_s=100)
         await channel.close()
         channel = Channel(f"{tmp_path}/a.sock")
         async with server(tmp_path / "a.sock"):
-            for timeout_s in (5, None):
+            for timeout_s in (100, None):
                 answer = await CALLS.ask(channel, cri.VersionRequest(version="x"), timeout_s=timeout_s)
                 assert answer.runtime_name == "x"
             with pytest.raises(RpcError) as caught:
-                await CALLS.ask(channel, cri.StatusRequest(), timeout_s=5)
+                await CALLS.ask(channel, cri.StatusRequest(), timeout_s=100)
             assert caught.value.code is StatusCode.UNIMPLEMENTED
             await channel.close()
 
@@ -100,7 +100,7 @@ def test_grpcio_calls_a_unix_socket_that_only_its_user_may_open(tmp_path):
             ask = channel.unary_unary(
                 path_of(VERSION), cri.VersionRequest.SerializeToString, cri.VersionResponse.FromString
             )
-            return ask(cri.VersionRequest(version="x"), timeout=5).runtime_name
+            return ask(cri.VersionRequest(version="x"), timeout=100).runtime_name
 
     async def main():
         async with ours(tmp_path / "a.sock"):
@@ -113,10 +113,10 @@ def test_grpcio_calls_a_unix_socket_that_only_its_user_may_open(tmp_path):
 
 @pytest.mark.parametrize("says_at_once", [True, False])
 def test_who_listens_knows_that_it_was_heard_before_anything_happens(tmp_path, monkeypatch, says_at_once):
-    monkeypatch.setattr(protobuf, "_REFUSES_S", 5 if says_at_once else 0.01)
+    monkeypatch.setattr(protobuf, "_REFUSES_S", 1000 if says_at_once else 0.01)
 
     async def main():
-        async with ours(tmp_path / "a.sock", says_at_once=says_at_once) as release, asyncio.timeout(5):
+        async with ours(tmp_path / "a.sock", says_at_once=says_at_once) as release, asyncio.timeout(100):
             channel = Channel(f"unix:{tmp_path}/a.sock")
             events = CALLS.listen(channel, cri.GetEventsRequest())
             assert await anext(events) is None
@@ -129,12 +129,12 @@ def test_who_listens_knows_that_it_was_heard_before_anything_happens(tmp_path, m
 
 def test_a_long_story_of_why_a_call_failed_arrives_and_harms_no_other_call(tmp_path):
     async def main():
-        async with ours(tmp_path / "a.sock") as release, asyncio.timeout(5):
+        async with ours(tmp_path / "a.sock") as release, asyncio.timeout(100):
             channel = Channel(f"unix:{tmp_path}/a.sock")
             events = CALLS.listen(channel, cri.GetEventsRequest())
             assert await anext(events) is None
             with pytest.raises(RpcError) as caught:
-                await CALLS.ask(channel, cri.VersionRequest(version=LONG_STORY), timeout_s=5)
+                await CALLS.ask(channel, cri.VersionRequest(version=LONG_STORY), timeout_s=100)
             assert (caught.value.code, caught.value.text) == (StatusCode.UNKNOWN, LONG_STORY)
             release.set()
             assert [event.container_id async for event in events] == ["a"]

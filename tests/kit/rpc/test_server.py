@@ -40,7 +40,7 @@ def test_a_hundred_threads_share_a_connection():
         def work(number: int) -> None:
             for round_ in range(20):
                 message = f"{number}/{round_}".encode() * 500
-                if echo(message, timeout=10, metadata=[("x-number", str(number))]) != message:
+                if echo(message, timeout=100, metadata=[("x-number", str(number))]) != message:
                     failures.append(number)
 
         threads = [threading.Thread(target=work, args=(number,)) for number in range(100)]

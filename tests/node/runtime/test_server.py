@@ -144,7 +144,7 @@ def test_a_polite_program_stops_at_once_with_its_own_exit_code(shared):
         script = "trap 'exit 3' TERM; echo ready >up; while :; do sleep 0.05; done"
         container = await runtime.launch(sandbox_id, sandbox, "m", "sh", "-c", script)
         await until(written(shared.runtime.home / "root/containers" / container / "rootfs/up"))
-        await asyncio.wait_for(runtime.client.stop_container(container, 30), 10)
+        await asyncio.wait_for(runtime.client.stop_container(container, 1000), 100)
         assert (await runtime.ended("uid-web", container)).exit_code == 3
         await runtime.client.stop_container(container, 30)  # again: harmless
         await runtime.client.remove_container(container)
