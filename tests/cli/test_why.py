@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.why import as_json, as_text, command
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl
+from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
 
 
 @pytest.mark.parametrize(
@@ -15,7 +15,9 @@ from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl
     [
         (Diagnosis("it is full", kubectl("scale", "x", namespace="a")), ["it is full", "kubectl -n a scale x"]),
         (Diagnosis("it is full", advice="Buy\na disk."), ["it is full", "# Buy a disk."]),
-        (healthy("it works"), ["it works", "# Nothing is wrong."]),
+        (healthy("it works", "a", "b"), ["it works", "# Nothing is wrong with what was checked: a; b."]),
+        (unknown("it waits"), ["it waits", "# No cause was found. It has no conditions and no events."]),
+        (Diagnosis("full", kubectl("x"), assumption="so\nit is"), ["full", "# If so it is: kubectl x"]),
         (Diagnosis("red \x1b[31m\ntext", kubectl("\x1b")), ["red  [31m text", "# No single command is known to help."]),
     ],
 )
@@ -31,6 +33,11 @@ def test_text_of_the_cluster_stays_in_its_cell() -> None:
 def test_json_has_the_command_as_text() -> None:
     document = json.loads(as_json(Diagnosis("full", kubectl("uncordon", "n")), ["--context=c"]))
     assert (document["cause"], document["fix"]) == ("full", "kubectl --context=c uncordon n")
+
+
+def test_json_has_no_fix_that_depends_on_an_assumption() -> None:
+    document = json.loads(as_json(Diagnosis("full", kubectl("x"), assumption="it may go"), []))
+    assert (document["fix"], document["conditional_fix"], document["assumption"]) == (None, "kubectl x", "it may go")
 
 
 def test_groups_without_a_user_are_refused_as_by_kubectl(tmp_path: Path) -> None:

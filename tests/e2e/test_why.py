@@ -1,17 +1,57 @@
-"""`minik8s why`: the second line of its answers repairs what the first line names."""
+"""`minik8s why` in the situations that need programs which really run. The others are in tests/why."""
+
+import json
+import socket
 
 import pytest
 
-from tests.e2e.harness import Cluster
-from tests.why.broken_manifests import CASES
-from tests.why.live_run import Run, play, ports
+from tests.e2e.harness import MINIK8S, Cluster, run
+from tests.ports import free_port
+from tests.why.live_run import play
+from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, WEB, deployment, manifest, single_pod, situation
 
 pytestmark = pytest.mark.slow
-NAMES = ("selector", "config-map", "secret-key", "quota", "api-group")
+SLEEP = ", command: [sleep, '3600']"
+MARK = "marked-7Hq2"
 
 
-def test_the_second_line_repairs_what_the_first_names(cluster: Cluster) -> None:
-    with ports() as replacements:
-        runs = [Run(case, str(cluster.kubeconfig), replacements) for case in CASES if case.name in NAMES]
-        play(runs, records=False)
-    assert {run.case.name: run.state for run in runs} == dict.fromkeys(NAMES, "fixed")
+def server(port: int) -> str:
+    """A Deployment whose program answers 404 to its readiness probe."""
+    command = f"[python3, -m, http.server, '{port}', --bind, '$(POD_IP)', --directory, /nonexistent]"
+    address = "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}"
+    probe = f"{{periodSeconds: 1, httpGet: {{path: /healthz, port: {port}}}}}"
+    return deployment(container=f", command: {command}, env: [{address}], readinessProbe: {probe}")
+
+
+def test_commands_for_programs_probes_and_hooks(cluster: Cluster) -> None:
+    never_ready = {"exec": {"command": ["false"]}}  # Otherwise, a moment of readiness could end the old pod.
+    container = {"name": "c", "command": ["sh", "-c", "echo no database; exit 3"], "readinessProbe": never_ready}
+    crash = json.dumps({"spec": {"template": {"spec": {"containers": [container]}}}})
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))  # a registry that refuses connections
+        image = f", image: 'localhost:{closed.getsockname()[1]}/web'"
+        # fmt: off
+        situations = (
+            situation("command", WEB, "the command is not split into words", COMMAND,
+                      deployment(container=f"{image}, command: ['sleep 3600']")),
+            situation("crash", WEB, "ended with exit code 3: no database", COMMAND,
+                      deployment(container=SLEEP), "until deployment/web",
+                      f"patch deployment web -p '{crash}'"),
+            situation("readiness-path", WEB, "HTTP probe failed with statuscode: 404", CONDITIONAL,
+                      server(free_port())),
+            situation("post-start", WEB, "the postStart hook of container c fails", CONDITIONAL,
+                      deployment(container=f"{SLEEP}, lifecycle: {{postStart: {{exec: {{command: ['false']}}}}}}")),
+            situation("secret", "pod/web", "ended with exit code 1: (not shown", ADVICE,
+                      manifest("Secret", "db", f"stringData: {{P: {MARK}}}"),
+                      single_pod("web", ", restartPolicy: Never",
+                                 ", command: [sh, -c, 'echo $P; exit 1'], envFrom: [{secretRef: {name: db}}]")),
+            situation("secret-in-status", "pod/web", "hidden: 11 bytes", ADVICE,
+                      manifest("Secret", "db", f"stringData: {{P: {MARK}}}"),
+                      single_pod("web", ", restartPolicy: Never", f", command: [sh, -c, 'echo {MARK}; exit 1']")),
+        )
+        # fmt: on
+        play(str(cluster.kubeconfig), situations)
+    line = [MINIK8S, "why", f"--kubeconfig={cluster.kubeconfig}", "-n", "why-secret", "pod/web", "-o", "json"]
+    output = run(line, environment=cluster.environment).stdout
+    assert "exit code 1" in json.loads(output)["cause"] and MARK not in output
+    cluster.kubectl("delete", "namespace", *(f"why-{each.name}" for each in situations), "--wait=false")

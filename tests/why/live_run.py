@@ -1,221 +1,260 @@
-"""Runs the broken manifests on a running cluster, and records the objects for `test_recorded`.
+"""Plays situations side by side on a running cluster.
 
-python -m tests.why.live_run KUBECONFIG [CASE …]
-
-The cluster is one of `minik8s up`, with engine `process` and two nodes. For each case this applies the manifests, waits
-until `minik8s why` names the cause, runs the second line in a shell, and waits until the object works.
+For each, it takes the steps, and waits until `minik8s why` gives the right answer. If the second line has a command,
+it runs it. Then the object must work, `why` must find no problem, and all that worked in the namespace must still work.
+Whether an object works is decided here, by its status, and not by `why`.
 """
 
 import contextlib
-import json
-import socket
-import subprocess
+import io
+import re
+import shlex
 import sys
-import threading
-import time
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
+from collections.abc import Iterator, Sequence
 from typing import Any
+from unittest import mock
 
-import msgspec
+import yaml
 
 from minik8s.cli import why
+from minik8s.kubectl import root
 from minik8s.kubectl.connection.command_line import parse
+from minik8s.kubectl.connection.discovery import Discovery
 from minik8s.kubectl.connection.errors import CommandError, StatusFailure
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.why import reading
 from minik8s.why.diagnosis import Diagnosis
-from minik8s.why.permissions import UserAction
-from tests.why.broken_manifests import CASES, Case
+from tests.waiting import wait_until
+from tests.why.manifests import ADVICE, COMMAND, CONDITIONAL, HEALTHY, UNKNOWN, Situation
 
-RECORDED = Path(__file__).parent / "recorded"
-WITHIN_S = 500
-ALONE = ("taint", "cordoned")  # They change nodes.
-ONLY_NAMED = ("pull-policy",)  # The command is right, but the registry has no image.
-Objects = dict[Any, Any]
+Document = dict[str, Any]
+Waiting = Iterator[str]
+"""Work that yields what it waits for whenever it cannot continue."""
+
+_MERGE = "application/merge-patch+json"
+_BYSTANDERS = ("deployments", "statefulsets", "services", "persistentvolumeclaims")
 
 
-class Registry(BaseHTTPRequestHandler):
-    """A registry without any image."""
+def play(kubeconfig: str, situations: Sequence[Situation]) -> None:
+    """Plays the situations to their ends. Raises AssertionError with what each one that has failed waits for."""
+    waits, failures = dict[str, str](), list[str]()
 
-    def do_GET(self) -> None:
-        body = b'{"errors":[{"code":"MANIFEST_UNKNOWN","message":"manifest unknown"}]}'
-        self.send_response(200 if self.path == "/v2/" else 404)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body if self.command == "GET" else b"")
+    def advance() -> bool:
+        """Returns whether a situation has ended."""
+        count = len(runs)
+        for name, run in list(runs.items()):
+            try:
+                waits[name] = next(run)
+            except StopIteration:
+                del runs[name]
+            except (CommandError, AssertionError) as error:
+                failures.append(f"{name}: {error}")
+                del runs[name]
+        return len(runs) < count
 
-    do_HEAD = do_GET
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
+    with connect(kubeconfig) as shared:
+        runs = {situation.name: Run(situation, kubeconfig, shared).play() for situation in situations}
+        assert len(runs) == len(situations)
+        while runs:
+            wait_until(advance, lambda: "\n\n".join([*(f"{name}: {waits[name]}" for name in runs), *failures]))
+    assert not failures, "\n\n".join(failures)
 
 
 @contextlib.contextmanager
-def ports() -> Iterator[dict[str, str]]:
-    """The ports of a registry and of a closed socket, by their names in manifests."""
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Registry)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))  # not listening
-        yield {"REGISTRY": str(server.server_port), "CLOSED": str(closed.getsockname()[1])}
-    server.shutdown()
+def connect(kubeconfig: str) -> Iterator[CommandContext]:
+    kubectl = _context(kubeconfig, "default")
+    with contextlib.closing(kubectl.rest):
+        yield kubectl
+
+
+def _context(kubeconfig: str, namespace: str) -> CommandContext:
+    return CommandContext(parse(GLOBAL_FLAGS, [f"--kubeconfig={kubeconfig}", f"--namespace={namespace}"])[1])
 
 
 class Run:
-    """One case on the cluster."""
+    """One situation in its namespace."""
 
-    def __init__(self, case: Case, kubeconfig: str, replacements: dict[str, str]) -> None:
-        self.case, self.namespace = case, f"why-{case.name}"
-        self.texts = {"NS": self.namespace, **replacements}
-        _, flags = parse(GLOBAL_FLAGS, [f"--kubeconfig={kubeconfig}", f"--namespace={self.namespace}"])
-        self.kubectl, self.objects, self.environment = CommandContext(flags), Objects(), {"KUBECONFIG": kubeconfig}
-        self.first = self.second = self.state = ""
-        self.action: UserAction | None = None
-        self.is_answered = False
-
-    def __str__(self) -> str:
-        return f"{self.case.name} | {self.first} | {self.second} | {self.state}"
+    def __init__(self, situation: Situation, kubeconfig: str, shared: CommandContext) -> None:
+        self.situation, self.namespace, self.kubeconfig = situation, f"why-{situation.name}", kubeconfig
+        self.question = self.filled(situation.question)
+        self.kubectl = _context(kubeconfig, self.namespace)
+        self.kubectl.rest, self.kubectl.discovery = shared.rest, shared.discovery
 
     def filled(self, text: str) -> str:
-        for name, value in self.texts.items():
-            text = text.replace(name, value)
-        return text
+        return re.sub(r"\bNS\b", self.namespace, text)
 
-    def shell(self, line: str, stdin: str = "") -> str:
-        environment = {"PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": "/nonexistent", **self.environment}
-        done = subprocess.run(["sh", "-c", line], input=stdin, text=True, capture_output=True, env=environment)
-        return "" if done.returncode == 0 else f"{line}\n{done.stdout}{done.stderr}"
+    def play(self) -> Waiting:
+        yield from self.arrange()
+        expected = self.filled(self.situation.cause), self.situation.second_line
+        while True:
+            first, second = why.as_text(self.ask(), []).splitlines()[:2]
+            if expected[0] in first and expected[1] == kind_of(second):
+                break
+            yield f"{expected}, not: {first}\n{second}"
+        if expected[1] not in (COMMAND, CONDITIONAL):
+            return
+        working = [name for name in self.bystanders() if self.works(name)]
+        self.run_line(re.sub(r"^# If .*?: (?=kubectl |printf )", "", second))
+        for name in (self.question, *working):
+            while not self.works(name):
+                yield f"{name} to work after: {second}"
+        while self.exists() and not (diagnosis := self.ask()).is_healthy:
+            if diagnosis.is_unknown and "do not declare" in diagnosis.cause:
+                return  # It cannot know more about such a port.
+            yield f"no problem after: {second}\nbut: {diagnosis.cause}"
 
-    def begin(self) -> None:
-        errors = self.shell(f"kubectl create namespace {self.namespace}")
-        if self.case.manifests:
-            errors += self.shell(f"kubectl -n {self.namespace} apply -f -", self.filled(self.case.manifests))
-        for step in self.case.steps:
-            errors += self.shell(self.filled(step))
-        if errors:
-            print(self.case.name, errors, flush=True)
+    def arrange(self) -> Waiting:
+        self.apply(f"{{apiVersion: v1, kind: Namespace, metadata: {{name: {self.namespace}}}}}")
+        self.apply("{apiVersion: v1, kind: ServiceAccount, metadata: {name: default}}")
+        for step in map(self.filled, self.situation.steps):
+            words = step.split()
+            if step.startswith("{"):
+                self.apply(step)
+            elif step == "fail pod":
+                self.fail_pod()
+            elif words[0] == "until":
+                while not (self.has(*words[1:]) if len(words) > 2 else self.works(words[1])):
+                    yield step
+            else:
+                self.run_line(f"kubectl -n {self.namespace} {step}")
+
+    def apply(self, manifest: str) -> None:
+        document = yaml.load(manifest, yaml.CSafeLoader)
+        if document["apiVersion"] == "example.com/v1":
+            self.kubectl.discovery = Discovery(self.kubectl.rest)
+        path = self.kubectl.discovery.of_document(document).path(self.namespace, document["metadata"]["name"])
+        content_type = "application/apply-patch+yaml"
+        self.kubectl.rest.call("PATCH", path, document, content_type=content_type, fieldManager="test")
+
+    def fail_pod(self) -> None:
+        """Adds a pod to the ReplicaSet that its node rejects, as after a restart of the node."""
+        (pod,) = self.items("pods")
+        metadata = {key: pod["metadata"][key] for key in ("labels", "ownerReferences")} | {"name": "rejected"}
+        spec = {"nodeName": "node-0", "nodeSelector": {"a": "b"}, "containers": [{"name": "c", "image": "web:1"}]}
+        path = f"/api/v1/namespaces/{self.namespace}/pods"
+        self.kubectl.rest.call("POST", path, {"metadata": {"name": "rejected"}, "spec": spec})
+        wait_until(lambda: self.has("pod/rejected", "status.phase=Failed"))
+        self.kubectl.rest.call("PATCH", f"{path}/rejected", {"metadata": metadata}, content_type=_MERGE)
+
+    def run_line(self, line: str) -> None:
+        """Runs `[printf %s TEXT |] kubectl … [&& kubectl …]` in this process, which is much cheaper than a shell."""
+        words, stdin = shlex.split(line), ""
+        if words[0] == "printf":
+            stdin, words = words[2], words[4:]
+        for command in "\0".join(words).split("\0&&\0"):
+            output = io.TextIOWrapper(io.BytesIO())
+            streams = {"stdin": io.TextIOWrapper(io.BytesIO(stdin.encode())), "stdout": output, "stderr": output}
+            with mock.patch.multiple(sys, **streams):
+                code = root.main([f"--kubeconfig={self.kubeconfig}", *command.split("\0")[1:]])
+            output.seek(0)
+            assert code == 0, f"{line}\n{output.read()}"
 
     def ask(self) -> Diagnosis:
-        words, self.objects = self.filled(self.case.question).split(), {}
+        words = self.question.split()
         if words[0] == "--as":
-            self.action = why.requested_action(self.kubectl, tuple(words[2:]), words[1], (), is_everywhere=False)
-            return reading.why_denied(self.kubectl, self.action, self.objects)
-        kind, name = words[0].split("/")
-        return reading.why_object(self.kubectl, kind, name, self.objects)
+            action = why.requested_action(self.kubectl, tuple(words[2:]), words[1], (), is_everywhere=False)
+            return reading.why_denied(self.kubectl, action)
+        return reading.why_object(self.kubectl, *self.question.split("/"))
 
-    def is_named(self) -> bool:
-        try:
-            found = self.ask()
-        except (StatusFailure, CommandError) as error:
-            self.first = f"{type(error).__name__}: {error}"
-            return False
-        self.first, self.second = why.as_text(found, []).splitlines()[:2]
-        return self.filled(self.case.cause) in self.first
+    def exists(self) -> bool:
+        return self.question.startswith("--as") or self.get(self.question) is not None
 
-    def is_fixed(self) -> bool:
-        """Whether the object works, by its own status rather than by `why`."""
-        kind, _, name = self.filled(self.case.question).partition("/")
-        if kind.startswith("--as"):
-            return self.ask().is_healthy
-        resource = self.kubectl.discovery.find(kind)
-        path = resource.path(self.namespace if resource.is_namespaced else "", name)
+    def get(self, name: str) -> Document | None:
+        kind, _, name = name.partition("/")
         try:
-            document = self.kubectl.rest.get(path)
+            return self.kubectl.rest.get(self.kubectl.discovery.find(kind).path(self.namespace, name))
         except StatusFailure as failure:
-            return failure.reason == "NotFound"
+            if failure.reason != "NotFound":
+                raise
+            return None
+
+    def items(self, resource: str) -> list[Document]:
+        return self.kubectl.rest.get(self.kubectl.discovery.find(resource).path(self.namespace))["items"] or []
+
+    def bystanders(self) -> list[str]:
+        return [f"{kind}/{item['metadata']['name']}" for kind in _BYSTANDERS for item in self.items(kind)]
+
+    def has(self, name: str, field: str) -> bool:
+        path, _, expected = field.partition("=")
+        value: Any = self.get(name)
+        for key in path.split("."):
+            value = (value or {}).get(key)
+        return str(value) == expected
+
+    def works(self, name: str) -> bool:
+        if name.startswith("--as"):
+            return self.ask().is_healthy  # This is the answer of the API server.
+        document = self.get(name)
+        if document is None or document["metadata"].get("deletionTimestamp"):
+            return document is None and name == self.question and any("delete" in step for step in self.situation.steps)
         spec, status = document.get("spec") or {}, document.get("status") or {}
-        if document["metadata"].get("deletionTimestamp"):
-            return False
-        if resource.plural == "deployments":
-            pods = self.kubectl.rest.get(f"/api/v1/namespaces/{self.namespace}/pods")["items"]
-            is_seen = status.get("observedGeneration") == document["metadata"]["generation"]
-            counts = {status.get(field, 0) for field in ("updatedReplicas", "readyReplicas", "replicas")}
-            return is_seen and counts == {spec["replicas"]} and len(pods) >= spec["replicas"]
-        if resource.plural == "statefulsets":
-            return status.get("readyReplicas") == spec["replicas"]
-        if resource.plural == "daemonsets":
-            return status.get("numberReady") == status.get("updatedNumberScheduled") == 2
-        if resource.plural == "jobs":
-            return status.get("succeeded") == 1
-        if resource.plural == "services":
-            slices = self.kubectl.rest.get(f"/apis/discovery.k8s.io/v1/namespaces/{self.namespace}/endpointslices")
-            return any(
-                end["conditions"].get("ready") and one.get("ports")
-                for one in slices["items"]
-                for end in one.get("endpoints") or ()
-            )
-        if resource.plural == "persistentvolumeclaims":
-            return status.get("phase") == "Bound" or self.ask().is_healthy
-        if resource.plural == "poddisruptionbudgets":
-            return bool(status.get("disruptionsAllowed"))
-        if resource.plural == "horizontalpodautoscalers":
-            found = {one["type"]: one["status"] for one in status.get("conditions") or ()}
-            return found.get("ScalingActive") == "True"
-        return self.ask().is_healthy
+        true = {each["type"] for each in status.get("conditions") or () if each["status"] == "True"}
+        is_current = status.get("observedGeneration") == document["metadata"].get("generation")
+        match document["kind"]:
+            case "Deployment" | "StatefulSet":
+                counts = {status.get(field, 0) for field in ("updatedReplicas", "readyReplicas", "replicas")}
+                return is_current and counts == {spec["replicas"]} != {0}
+            case "DaemonSet":
+                return is_current and status["numberReady"] == status["desiredNumberScheduled"] > 0
+            case "Pod" | "Job" | "HorizontalPodAutoscaler" | "CustomResourceDefinition" | "Gateway":
+                return bool(true & {"Ready", "Complete", "ScalingActive", "Established", "Programmed"})
+            case "PersistentVolumeClaim" | "PersistentVolume":
+                return status.get("phase") in ("Bound", "Available")
+            case "CronJob":
+                return not spec["suspend"]
+            case "ResourceQuota":
+                return "used" in status
+            case "PodDisruptionBudget":
+                return self.can_evict()
+            case "Service":
+                return self.serves(document)
+            case "Ingress":
+                return self.routes(document)
+            case "HTTPRoute":
+                conditions = [each for parent in status.get("parents") or () for each in parent["conditions"]]
+                return {each["status"] for each in conditions} == {"True"}
+        raise AssertionError(f"no check for {name}")
 
-    def record(self) -> None:
-        """Writes the objects that the answer was based on, without those of other cases."""
-        RECORDED.mkdir(exist_ok=True)
-        objects = [
-            [*key, None if found is None else [slim(one) for one in found if self.is_own(one)]]
-            for key, found in self.objects.items()
-        ]
-        answer = {"first": self.first, "second": self.second, "objects": objects}
-        if self.action:
-            answer["action"] = msgspec.to_builtins(self.action)
-        (RECORDED / f"{self.case.name}.json").write_text(json.dumps(answer, separators=(",", ":")) + "\n")
+    def can_evict(self) -> bool:
+        name = self.items("pods")[0]["metadata"]["name"]
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        if not all(budget.get("status", {}).get("disruptionsAllowed") for budget in self.items("pdb")):
+            return False  # The server would ask for a retry after ten seconds.
+        with contextlib.suppress(StatusFailure):
+            path = f"/api/v1/namespaces/{self.namespace}/pods/{name}/eviction"
+            return bool(self.kubectl.rest.call("POST", path, eviction, dryRun="All"))
+        return False
 
-    def is_own(self, document: dict[str, Any]) -> bool:
-        metadata = document["metadata"]
-        if document.get("kind", "").startswith("ClusterRole") and metadata["name"].startswith("system:"):
-            return False  # There are many, and none concerns a case.
-        place = metadata.get("namespace") or (metadata["name"] if document.get("kind") == "Namespace" else "")
-        return not place.startswith("why-") or place == self.namespace
+    def serves(self, service: Document) -> bool:
+        """Whether it has a ready endpoint on a port of the pods, which listen on the ports that they declare."""
+        containers = [each for pod in self.items("pods") for each in pod["spec"]["containers"]]
+        declared = {port["containerPort"] for each in containers for port in each.get("ports") or ()}
+        return service["spec"].get("internalTrafficPolicy") != "Local" and any(
+            endpoint["conditions"].get("ready") and (not declared or port["port"] in declared)
+            for endpoints in self.items("endpointslices")
+            if endpoints["metadata"]["labels"]["kubernetes.io/service-name"] == service["metadata"]["name"]
+            for endpoint in endpoints.get("endpoints") or ()
+            for port in endpoints.get("ports") or ()
+        )
 
-
-def slim(document: dict[str, Any]) -> dict[str, Any]:
-    """An object without what answers do not need."""
-    metadata = {key: value for key, value in document["metadata"].items() if key != "managedFields"}
-    notes = {key: note for key, note in (metadata.pop("annotations", None) or {}).items() if "last-applied" not in key}
-    return document | {"metadata": metadata | ({"annotations": notes} if notes else {})}
-
-
-def play(runs: list[Run], *, records: bool = True) -> None:
-    """Runs some cases at once, and prints a line for each that ends. `records`: replace their recorded objects."""
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(Run.begin, runs))
-    left, end = list(runs), time.monotonic() + WITHIN_S
-    while left and time.monotonic() < end:
-        for run in list(left):
-            if not run.is_answered:
-                if run.is_named():
-                    if records:
-                        run.record()
-                    run.is_answered, run.state = True, run.shell(run.second) or "fixed"
-                    run.state = "named" if run.case.name in ONLY_NAMED else run.state
-            elif run.state != "fixed" or run.is_fixed():
-                left.remove(run)
-                print(run, flush=True)
-                run.shell(f"kubectl delete namespace {run.namespace} --wait=false")
-        time.sleep(2)
-    for run in left:
-        run.state = f"not {'fixed' if run.is_answered else 'named'}"
-        print(run, flush=True)
+    def routes(self, ingress: Document) -> bool:
+        backend = ingress["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]
+        service = self.get(f"service/{backend['name']}")
+        return bool(
+            ingress["status"]["loadBalancer"].get("ingress")
+            and all(self.get(f"secret/{tls['secretName']}") for tls in ingress["spec"].get("tls") or ())
+            and service
+            and service["spec"]["ports"][0]["port"] == backend["port"]["number"]
+            and self.serves(service)
+        )
 
 
-def main(kubeconfig: str, *names: str) -> None:
-    cases = [case for case in CASES if not names or case.name in names]
-    with ports() as replacements:
-        runs = [Run(case, kubeconfig, replacements) for case in cases]
-        play([run for run in runs if run.case.name not in ALONE])
-        for run in runs:
-            if run.case.name in ALONE:
-                play([run])
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+def kind_of(second_line: str) -> str:
+    """Returns what the second line of an answer is."""
+    if not second_line.startswith("#"):
+        return COMMAND
+    if re.match(r"# If .*?: (kubectl|printf) ", second_line):
+        return CONDITIONAL
+    if second_line.startswith("# Nothing is wrong"):
+        return HEALTHY
+    return UNKNOWN if second_line.startswith("# No cause was found") else ADVICE

@@ -1,5 +1,6 @@
 """The questions of `minik8s why`, with states of objects that test clusters do not have."""
 
+import base64
 import json
 import shlex
 from typing import Any
@@ -7,7 +8,7 @@ from typing import Any
 import pytest
 
 from minik8s.api.json_patch import apply_json_patch
-from minik8s.why.cluster_objects import ClusterObjects, NotRead, complete
+from minik8s.why.cluster_objects import ClusterObjects, NotRead, complete, similar
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.questions import diagnose
 from minik8s.why.spec_edits import APPEND, Edit, operations
@@ -59,6 +60,8 @@ def ended(reason: str, code: int) -> Document:
 
 
 REFUSED = event("Unhealthy", "Liveness probe failed: dial tcp 10.0.0.1:80: connect: connection refused")
+SHELL = {"command": ["sh", "-c", "serve"]}
+HOOK = {"lifecycle": {"postStart": {"exec": {"command": ["false"]}}}}
 PROBE = {"livenessProbe": {"tcpSocket": {"port": 80}}}
 SECRET = {
     "apiVersion": "v1",
@@ -72,18 +75,31 @@ EVICTED = "The node was low on resource: memory. Container c was using 900Mi, re
 @pytest.mark.parametrize(
     ("document", "others", "cause", "change"),
     [
-        (pod(ended("OOMKilled", 137), LIMITS), [], "used more memory than its limit of 64Mi (4 restarts)", '"128Mi"'),
-        (pod(ended("Error", 1)), [], "ended with exit code 1", "logs web -c c --previous"),
+        (pod(ended("OOMKilled", 137), LIMITS), [], "lack of memory, with a limit of 64Mi (4 restarts)", '"128Mi"'),
+        (pod(ended("Error", 1)), [], "ended with exit code 1", ""),
         (
             pod(ended("Error", 137), PROBE),
             [event("Killing", "Container c failed liveness probe"), REFUSED],
-            "nothing listens on the port 80 yet",
+            "the liveness probe of container c fails",
             "startupProbe",
         ),
         (
-            pod(waiting("ImagePullBackOff", "not found")),
+            pod(ended("Error", 137), PROBE | {"ports": [{"containerPort": 8080}]}),
+            [event("Killing", "Container c failed liveness probe"), REFUSED],
+            "the liveness probe of container c fails",
+            '"tcpSocket":{"port":8080}',
+        ),
+        (pod(ended("Error", 127), SHELL), [], "ended with exit code 127", ""),
+        (pod(waiting("RunContainerError", "internal error in StartContainer"), SHELL), [], "internal error", ""),
+        (pod(waiting("RunContainerError", "mount /data: no such file"), SHELL), [], "mount /data", ""),
+        (pod(waiting("RunContainerError", 'exec: "sh": not found'), SHELL), [], "no program 'sh'", "replace"),
+        (pod(waiting("PostStartHookError", "exited with 1"), HOOK), [], "the postStart hook", '"lifecycle":{}'),
+        (pod(waiting("ErrImageNeverPull")), [], "imagePullPolicy Never forbids", "IfNotPresent"),
+        (pod(waiting("ImagePullBackOff", "not found")), [node()], "the image shop/web:1.72 cannot be pulled", ""),
+        (
+            pod(waiting("ImagePullBackOff", "not found"), {"image": "shop/wbe:1.27"}),
             [node()],
-            "the image shop/web:1.72 cannot be pulled",
+            "the image shop/wbe:1.27 cannot be pulled",
             '"shop/web:1.27"',
         ),
         (
@@ -106,7 +122,7 @@ EVICTED = "The node was low on resource: memory. Container c was using 900Mi, re
             "delete pod web",
         ),
         (pod({}), [node("Unknown")], "its kubelet has stopped reporting", ""),
-        (pod({}, readinessGates=[{"conditionType": "lb"}]), [node()], "nothing has set the condition lb", ""),
+        (pod({}, readinessGates=[{"conditionType": "lb"}]), [node()], "the condition lb of its readinessGates", ""),
         (pod({}), [], "there is no node n1", "delete pod web --force"),
     ],
 )
@@ -115,6 +131,7 @@ def test_pods(document: Document, others: list[Document], cause: str, change: st
     assert cause in diagnosis.cause
     assert change in (diagnosis.fix.text() if diagnosis.fix else "")
     assert bool(change) == bool(diagnosis.fix)
+    assert bool(change) == bool(diagnosis.fix and diagnosis.assumption)
 
 
 @pytest.mark.parametrize(
@@ -148,13 +165,13 @@ def test_a_single_pod_is_replaced_without_what_the_server_added() -> None:
 
 def test_commands_survive_a_shell() -> None:
     name = "it's $(reboot) `reboot`"
-    document = pod(waiting("ImagePullBackOff"), {"image": f"{name}:2"})
+    document = pod(waiting("InvalidImageName"), {"image": name})
     fix = diagnose("pods", document, complete([document])).fix
     assert fix is not None
     words = shlex.split(fix.text(["--context=a b"]))
     assert words[:2] == ["kubectl", "--context=a b"]
     (container,) = apply_json_patch(document, json.loads(words[-1]))["spec"]["containers"]
-    assert container["image"] == name
+    assert container["image"] == name.replace(" ", "")
 
 
 def test_a_question_names_what_it_has_to_read() -> None:
@@ -194,7 +211,7 @@ def test_a_ready_pod_that_has_restarted_keeps_its_revision() -> None:
     document["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     diagnosis = diagnose("pods", document, complete([document]))
     assert "is ready, but has restarted: container c ended with exit code 2" in diagnosis.cause
-    assert diagnosis.fix is not None and diagnosis.fix.runs[0][2] == "logs"
+    assert diagnosis.fix is None and "logs web -c c --previous" in diagnosis.advice
 
 
 def test_a_pod_is_not_said_to_fit_on_a_node_whose_pods_are_unknown() -> None:
@@ -250,3 +267,93 @@ def test_a_pod_that_waits_for_the_devices_of_an_extended_resource() -> None:
     roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
     diagnosis = diagnose("pods", waiting_pod, complete([waiting_pod, roomy, offered]))
     assert "cannot allocate all claims" in diagnosis.cause
+
+
+@pytest.mark.parametrize(
+    ("name", "others", "meant"),
+    [
+        ("wbe", ["web", "db"], "web"),
+        ("web-conf", ["web-config"], "web-config"),
+        ("token", ["tokens", "tokenz"], ""),
+        ("data-1", ["data-2"], ""),
+        ("database1", ["database2"], ""),
+        ("shop-config-dev", ["shop-config-prod"], ""),
+        ("shard-a", ["shard-b"], ""),
+    ],
+)
+def test_only_a_typing_error_leads_to_another_name(name: str, others: list[str], meant: str) -> None:
+    assert similar(name, others) == meant
+
+
+def of_kind(api_version: str, kind: str, name: str = "web", **fields: Any) -> Document:
+    metadata = {"name": name, "namespace": "shop", "uid": kind, "generation": 2}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+
+
+@pytest.mark.parametrize(
+    ("used", "hard", "command"),
+    [("5", "5", '{"pods":"7"}'), ("1", "3", None)],
+    ids=["used up", "raised since the refusal"],
+)
+def test_a_quota_is_judged_by_its_status(used: str, hard: str, command: str | None) -> None:
+    message = "exceeded quota: few, requested: pods=1, used: pods=1, limited: pods=1"
+    status = {"observedGeneration": 2, "conditions": [{"type": "ReplicaFailure", "status": "True", "message": message}]}
+    replicaset = of_kind("apps/v1", "ReplicaSet", spec={"replicas": 2}, status=status)
+    quota = of_kind("v1", "ResourceQuota", "few", spec={"hard": {"pods": hard}}, status={"used": {"pods": used}})
+    diagnosis = diagnose("replicasets.apps", replicaset, complete([replicaset, quota]))
+    if command:
+        assert diagnosis.fix and command in diagnosis.fix.text()
+    else:
+        assert diagnosis.is_unknown and diagnosis.fix is None
+
+
+@pytest.mark.parametrize(
+    ("resource", "document"),
+    [
+        ("services", of_kind("v1", "Service", spec={"selector": {"app": "web"}})),
+        ("poddisruptionbudgets.policy", of_kind("policy/v1", "PodDisruptionBudget", spec={"selector": {}})),
+        ("statefulsets.apps", of_kind("apps/v1", "StatefulSet", spec={}, status={"observedGeneration": 2})),
+    ],
+)
+def test_nothing_is_concluded_from_pods_that_may_not_be_listed(resource: str, document: Document) -> None:
+    diagnosis = diagnose(resource, document, ClusterObjects({("pods", "shop", ""): None}, is_complete=True))
+    assert diagnosis.is_unknown and "the list of pods cannot be read" in diagnosis.cause
+
+
+READY = {"type": "Ready", "status": "True"}
+
+
+@pytest.mark.parametrize(
+    ("status", "verdict"),
+    [
+        ({"conditions": [READY]}, "is_healthy"),
+        ({"conditions": [READY, {"type": "Degraded", "status": "True"}]}, "is_problem"),
+        ({"conditions": [READY], "observedGeneration": 1}, "is_unknown"),
+        ({"conditions": [READY | {"observedGeneration": 1}]}, "is_unknown"),
+        ({"conditions": [READY | {"status": "Unknown"}]}, "is_unknown"),
+        ({"phase": "Broken"}, "is_unknown"),
+        ({"conditions": {"Ready": False}}, "is_unknown"),
+        ({"conditions": ["Ready", {"type": ["Ready"]}]}, "is_unknown"),
+        ("broken", "is_unknown"),
+        (None, "is_unknown"),
+    ],
+)
+def test_a_custom_resource_is_only_healthy_by_a_current_condition(status: Any, verdict: str) -> None:
+    document = of_kind("example.com/v1", "Bucket", status=status)
+    diagnosis = diagnose("buckets.example.com", document, complete([]))
+    assert getattr(diagnosis, verdict) and bool(diagnosis.checked) == diagnosis.is_healthy
+
+
+@pytest.mark.parametrize("may_read", [True, False])
+@pytest.mark.parametrize("state", [ended("Error", 1), {"state": {"running": {"startedAt": ""}}}], ids=["log", "probe"])
+def test_the_output_of_programs_is_shown_without_secrets(state: Document, may_read: bool) -> None:
+    uses = {"envFrom": [{"secretRef": {"name": "pin", "optional": True}}], "readinessProbe": {"exec": SHELL}}
+    secret = of_kind("v1", "Secret", "pin", data={"PIN": base64.b64encode(b"4711").decode()})
+    probe = event("Unhealthy", "Readiness probe failed: wrong PIN 4711")
+    known = {
+        ("secrets", "shop", "pin"): [secret] if may_read else None,
+        ("pods/log", "shop", "web/c"): [{"lines": ["wrong PIN 4711"]}],
+        ("events", "shop", ""): [probe],
+    }
+    diagnosis = diagnose("pods", pod(state, uses), ClusterObjects(known, is_complete=True))
+    assert "not shown" in diagnosis.cause and "4711" not in repr(diagnosis)

@@ -107,8 +107,8 @@ def command(
 ) -> None:
     """Say why an object does not work, or why a user may not do something.
 
-    The first line names the cause. The second line is a command that resolves it: read it, then run it. Details follow.
-    Nothing is changed. It works with any Kubernetes cluster.
+    The first line names the cause. The second line is a command that resolves it: read it, then run it. If that is not
+    sure to help, it is a comment. Details follow. Nothing is changed. It works with any Kubernetes cluster.
 
     \b
     minik8s why pod/web-0
@@ -179,18 +179,12 @@ def requested_action(
 def as_text(diagnosis: Diagnosis, flags: list[str]) -> str:
     """Formats an answer: the cause, the command, and then the details.
 
-    Without a command, the second line is a comment, so that a shell can always run it.
+    Unless its command is sure to help, the second line is a comment, so that a shell can always run it.
     """
     command = diagnosis.fix.text(flags) if diagnosis.fix else ""
     if command != printable(command):
         command = ""  # It would not be the same command on a terminal.
-    lines = [printable(diagnosis.cause)]
-    if command:
-        lines.append(command)
-    elif not diagnosis.is_healthy:
-        lines.append(f"# {printable(diagnosis.advice) or 'No single command is known to help.'}")
-    else:
-        lines.append("# Nothing is wrong.")
+    lines = [printable(diagnosis.cause), printable(_second_line(diagnosis, command))]
     if command and diagnosis.advice:
         lines += ["", printable(diagnosis.advice)]
     for section in diagnosis.details:
@@ -199,10 +193,23 @@ def as_text(diagnosis: Diagnosis, flags: list[str]) -> str:
     return "\n".join(lines)
 
 
+def _second_line(diagnosis: Diagnosis, command: str) -> str:
+    if command:
+        return f"# If {diagnosis.assumption}: {command}" if diagnosis.assumption else command
+    if diagnosis.is_healthy:
+        return f"# Nothing is wrong with what was checked: {'; '.join(diagnosis.checked)}."
+    if diagnosis.is_unknown:
+        below = "See the details below." if diagnosis.details else "It has no conditions and no events."
+        return f"# No cause was found. {diagnosis.advice or below}"
+    return f"# {diagnosis.advice or 'No single command is known to help.'}"
+
+
 def as_json(diagnosis: Diagnosis, flags: list[str]) -> str:
-    """Formats an answer as JSON, with the command as the field `fix`."""
-    document = msgspec.to_builtins(diagnosis) | {"fix": diagnosis.fix.text(flags) if diagnosis.fix else None}
-    return json.dumps(document, indent=2)
+    """Formats an answer as JSON. The command is `fix`, or `conditional_fix` if it depends on the `assumption`."""
+    command = diagnosis.fix.text(flags) if diagnosis.fix else None
+    assumption = diagnosis.assumption if command else ""
+    commands = {"fix": None if assumption else command, "conditional_fix": command if assumption else None}
+    return json.dumps(msgspec.to_builtins(diagnosis) | commands | {"assumption": assumption}, indent=2)
 
 
 def printable(text: str) -> str:

@@ -4,9 +4,8 @@ import re
 from typing import Any
 
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, condition, label, names, similar
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, json_patch, kubectl
-from minik8s.why.event_log import last_events
-from minik8s.why.pod_template import PodTemplate
+from minik8s.why.diagnosis import Diagnosis, healthy, json_patch, kubectl, unknown
+from minik8s.why.pod_template import PodTemplate, template_of
 from minik8s.why.refusals import DEFAULT_REQUESTS
 from minik8s.why.spec_edits import Edit
 
@@ -16,23 +15,15 @@ _METRICS_SERVER = "https://github.com/kubernetes-sigs/metrics-server/releases/la
 
 def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why an autoscaler does not change the number of pods."""
-    rows = tuple(
-        (state["type"], state["status"], state.get("message") or "")
-        for state in (autoscaler.get("status") or {}).get("conditions") or ()
-    )
-    details = Section("Conditions", ("CONDITION", "STATUS", "MESSAGE"), rows)
-    return _diagnose(autoscaler, objects).with_details(details, last_events(autoscaler, objects))
-
-
-def _diagnose(autoscaler: Document, objects: ClusterObjects) -> Diagnosis:
     subject, spec, namespace = label(autoscaler), autoscaler["spec"], autoscaler["metadata"]["namespace"]
     reference = spec["scaleTargetRef"]
     resource, target = RESOURCES.get(reference["kind"], ""), None
+    if resource.partition(".")[2] != (reference.get("apiVersion") or "").rpartition("/")[0]:
+        resource = ""  # A custom resource has the name of a built-in kind.
     if resource:
         if objects.lacks(resource, reference["name"], namespace):
             why = f"{subject} does nothing: there is no {reference['kind']} {namespace}/{reference['name']}"
-            others = names(objects.all(resource, namespace))
-            meant = similar(reference["name"], others) or (others[0] if len(others) == 1 else "")
+            meant = similar(reference["name"], names(objects.all(resource, namespace)))
             if not meant:
                 return Diagnosis(why, advice="Create it, or change the autoscaler's scaleTargetRef.")
             patch = [{"op": "replace", "path": "/spec/scaleTargetRef/name", "value": meant}]
@@ -44,35 +35,54 @@ def _diagnose(autoscaler: Document, objects: ClusterObjects) -> Diagnosis:
     if active.get("reason") == "ScalingDisabled" and target:
         why = f"{subject} does nothing: {label(target)} is scaled to 0"
         return Diagnosis(why, PodTemplate(target).scale(max(1, spec.get("minReplicas") or 1)))
+    if active.get("reason") == "AmbiguousSelector":
+        return Diagnosis(
+            f"{subject} does nothing: {active.get('message')}", advice="Keep one, with the metrics of all."
+        )
     if active.get("status") == "False":
         return _diagnose_metric(subject, active.get("message") or "", target, objects)
     limited = condition(autoscaler, "ScalingLimited")
     if limited.get("status") == "True" and limited.get("reason") == "TooManyReplicas":
         why = f"{subject} does not add pods: it has reached its maxReplicas of {spec['maxReplicas']}"
         patch = [{"op": "replace", "path": "/spec/maxReplicas", "value": 2 * spec["maxReplicas"]}]
-        return Diagnosis(why, json_patch("horizontalpodautoscaler", autoscaler, patch))
-    if not active:
-        return healthy(f"{subject} has not been evaluated yet")
-    return healthy(f"{subject} works: {able.get('message') or active.get('message')}")
+        fix = json_patch("horizontalpodautoscaler", autoscaler, patch)
+        return Diagnosis(why, fix, assumption="it may have twice as many pods")
+    if active.get("status") != "True":
+        return unknown(f"{subject} has not been evaluated yet")
+    return healthy(f"{subject} works: {able.get('message') or active.get('message')}", "its conditions")
 
 
 def _diagnose_metric(subject: str, message: str, target: Document | None, objects: ClusterObjects) -> Diagnosis:
-    if target and (match := re.search(r"missing request for (\S+)", message)):
-        resource = match[1]
-        template = PodTemplate(target)
-        edits = [
-            Edit(
-                ("containers", container["name"], "resources", "requests", resource),
-                DEFAULT_REQUESTS.get(resource, "1"),
-            )
-            for container in template.spec["containers"]
-            if resource not in ((container.get("resources") or {}).get("requests") or {})
-        ]
-        why = f"{subject} does nothing: the containers of {label(target)} have no request for {resource}"
-        return Diagnosis(why, template.change(edits))
-    if "metrics.k8s.io" in message or "resource metrics API" in message:
-        services = "apiservices.apiregistration.k8s.io"
-        if objects.lacks(services, "v1beta1.metrics.k8s.io"):
-            why = f"{subject} does nothing: the cluster has no metrics server"
-            return Diagnosis(why, kubectl("apply", "-f", _METRICS_SERVER))
-    return Diagnosis(f"{subject} does nothing: {message}", advice="Check the pods and the metrics server.")
+    if target and (match := re.search(r"missing request for (\S+) in container (\S+) of Pod (\S+)", message)):
+        return _diagnose_request(match, target, objects).about(f"{subject} does nothing")
+    is_of_resources = "pods.metrics.k8s.io" in message or "resource metrics API" in message
+    if is_of_resources and objects.lacks("apiservices.apiregistration.k8s.io", "v1beta1.metrics.k8s.io"):
+        why = f"{subject} does nothing: the cluster has no metrics server"
+        return Diagnosis(why, kubectl("apply", "-f", _METRICS_SERVER))
+    return Diagnosis(f"{subject} does nothing: {message}", advice="Check the pods and the source of the metric.")
+
+
+def _diagnose_request(match: re.Match[str], target: Document, objects: ClusterObjects) -> Diagnosis:
+    """A utilization is a share of the requests of all containers, in all pods that have the labels of the target."""
+    resource, container, name = match.groups()
+    why = f"container {container} of the pod {name} has no request for {resource}"
+    pod = objects.get("pods", name, target["metadata"]["namespace"])
+    if pod is None:
+        return Diagnosis(why, advice="Give each container a request.")
+    template = template_of(pod, objects)
+    if template.owner["metadata"]["uid"] != target["metadata"]["uid"]:
+        why += f". It has the labels of {label(target)}, but does not belong to it"
+        return Diagnosis(why, advice="Give the pod other labels, or a request.")
+    amount = DEFAULT_REQUESTS.get(resource, "1")
+    edits = [
+        Edit((field, each["name"], "resources", "requests", resource), amount)
+        for field in ("containers", "initContainers")
+        for each in template.spec.get(field) or ()
+        if (field == "containers" or each.get("restartPolicy") == "Always")
+        and not any(resource in (amounts or ()) for amounts in (each.get("resources") or {}).values())
+    ]
+    if not any(edit.path[1] == container for edit in edits):
+        return Diagnosis(
+            why, advice="It is not so in the template. Check the rollout, and webhooks that add containers."
+        )
+    return Diagnosis(why, template.change(edits), assumption=f"{amount} is the usual need of such a container")

@@ -2,8 +2,9 @@
 
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, condition, label
-from minik8s.why.diagnosis import Diagnosis, healthy, json_patch
+from minik8s.api.selectors import label_selector_matches
+from minik8s.why.cluster_objects import ClusterObjects, condition, is_active, is_observed, is_true, label
+from minik8s.why.diagnosis import Diagnosis, healthy, kubectl, replace_field, unknown
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.workloads import matching_pods
 
@@ -13,17 +14,41 @@ Document = dict[str, Any]
 def diagnose_budget(budget: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a budget allows no disruption."""
     subject, spec, status = label(budget), budget["spec"], budget.get("status") or {}
-    if allowed := status.get("disruptionsAllowed"):
-        return healthy(f"{subject} allows {allowed} evictions")
-    pods = list(matching_pods(spec.get("selector"), budget["metadata"]["namespace"], objects))
+    refusing = f"{subject} allows no eviction"
+    pods = list(filter(is_active, matching_pods(spec.get("selector"), budget["metadata"]["namespace"], objects)))
     if not pods:
-        return healthy(f"{subject} selects no pods")
+        return Diagnosis(
+            f"{subject} protects nothing: it selects no pods", advice="Compare its selector with the pods."
+        )
+    if shared := _diagnose_overlap(budget, pods, objects):
+        return shared.about(refusing)
+    if (verdict := condition(budget, "DisruptionAllowed")).get("reason") == "SyncFailed":
+        advice = "Select only pods of workloads that can be scaled, or give minAvailable as a number."
+        return Diagnosis(f"{refusing}: {verdict.get('message')}", advice=advice)
+    if not is_observed(budget):
+        return unknown(f"{subject} has the status of an earlier spec", "Check whether its controller is running.")
+    if allowed := status.get("disruptionsAllowed"):
+        return healthy(f"{subject} allows {allowed} evictions", "its status", "that its pods have no other budget")
     for pod in pods:
-        if condition(pod, "Ready").get("status") != "True" and not (diagnosis := diagnose_pod(pod, objects)).is_healthy:
-            return diagnosis.about(f"{subject} allows no eviction")
-    expected = status.get("expectedPods") or len(pods)
+        if not is_true(pod, "Ready"):
+            return diagnose_pod(pod, objects).about(refusing)
+    if not len(pods) == status.get("expectedPods") <= status.get("desiredHealthy", 0):
+        return unknown(f"{refusing}: {status.get('currentHealthy')} of {status.get('expectedPods')} pods are healthy")
     field = "minAvailable" if "minAvailable" in spec else "maxUnavailable"
-    why = f"{subject} allows no eviction: its {field} is {spec.get(field)}, and it has {expected} pods"
-    value = max(expected - 1, 0) if field == "minAvailable" else 1
-    patch = [{"op": "replace", "path": f"/spec/{field}", "value": value}]
-    return Diagnosis(why, json_patch("poddisruptionbudget", budget, patch))
+    why = f"{refusing}: its {field} is {spec.get(field)}, and it has {len(pods)} pods"
+    value = len(pods) - 1 if field == "minAvailable" else 1
+    fix = replace_field("poddisruptionbudget", budget, f"/spec/{field}", value)
+    return Diagnosis(why, fix, "One of its pods can then be missing during a drain.")
+
+
+def _diagnose_overlap(budget: Document, pods: list[Document], objects: ClusterObjects) -> Diagnosis | None:
+    """The API server refuses to evict a pod that has more than one budget."""
+    namespace = budget["metadata"]["namespace"]
+    for other in objects.required("poddisruptionbudgets.policy", namespace):
+        name = other["metadata"]["name"]
+        for pod in pods if name != budget["metadata"]["name"] else ():
+            if label_selector_matches(other["spec"].get("selector"), pod["metadata"].get("labels")):
+                why = f"its pod {pod['metadata']['name']} also belongs to the PodDisruptionBudget {name}"
+                fix = kubectl("delete", "poddisruptionbudget", name, namespace=namespace)
+                return Diagnosis(why, fix, "A pod can only have one budget.", assumption=f"{name} is not needed")
+    return None

@@ -1,71 +1,157 @@
 """Finds out why a PersistentVolumeClaim is not bound. Pure."""
 
 import copy
+import json
 from typing import Any
 
-from minik8s.api import volume_matching
+from minik8s.api import quantity, volume_matching
 from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
+from minik8s.api.selectors import label_selector_matches
 from minik8s.api.volume_matching import NO_PROVISIONER
-from minik8s.why.cluster_objects import ClusterObjects, label, names, similar, typed
-from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, applied, healthy, kubectl
+from minik8s.why.cluster_objects import ClusterObjects, is_active, label, names, similar, typed
+from minik8s.why.conditions import conditions_of
+from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, applied, healthy, kubectl, unknown
 from minik8s.why.event_log import last_events, messages
 from minik8s.why.pod_template import replacement, template_of
-from minik8s.why.spec_edits import Edit
+from minik8s.why.spec_edits import REMOVE, Edit
+from minik8s.why.volumes import diagnose_released, is_retained
 
 Document = dict[str, Any]
 CLAIMS, CLASSES = "persistentvolumeclaims", "storageclasses.storage.k8s.io"
 _IS_DEFAULT = "storageclass.kubernetes.io/is-default-class"
+_HOSTNAME = "kubernetes.io/hostname"
 _SET_BY_CONTROLLERS = ("volume.", "volume.beta.", "pv.")
 
 
 def diagnose_claim(claim: Document, objects: ClusterObjects) -> Diagnosis:
-    """Returns why a claim is not bound."""
+    """Returns why a claim is not bound, or not resized."""
     subject, phase = label(claim), (claim.get("status") or {}).get("phase")
     if phase == "Bound":
-        return healthy(f"{subject} is bound to the volume {claim['spec'].get('volumeName')}")
+        return _diagnose_size(claim)
     if phase == "Lost":
         why = f"{subject} is lost: its volume {claim['spec'].get('volumeName')} no longer exists"
-        return Diagnosis(why, _recreated(claim, volumeName=None))
+        return Diagnosis(why, _recreated(claim, volumeName=None), assumption="an empty volume is enough")
     return _diagnose_pending(claim, objects).with_details(last_events(claim, objects))
 
 
+def diagnose_claims_of(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why a claim of a pod is missing or not bound; None if no claim has such a problem."""
+    namespace = pod["metadata"]["namespace"]
+    for volume, name in _claims_of(pod).items():
+        claim = objects.get(CLAIMS, name, namespace)
+        if objects.lacks(CLAIMS, name, namespace) and name != f"{pod['metadata']['name']}-{volume}":
+            return diagnose_missing_claim(pod, volume, name, objects)
+        is_bound = claim is None or (claim.get("status") or {}).get("phase") == "Bound"
+        if claim and not is_bound and (diagnosis := diagnose_claim(claim, objects)).is_problem:
+            return diagnosis
+    return None
+
+
+def pods_using(claim: Document, objects: ClusterObjects) -> list[Document]:
+    """Returns the pods that have a claim as a volume. Raises NotReadable."""
+    pods = objects.required("pods", claim["metadata"]["namespace"])
+    return [pod for pod in pods if claim["metadata"]["name"] in _claims_of(pod).values()]
+
+
+def _claims_of(pod: Document) -> dict[str, str]:
+    """Returns the names of a pod's claims, by the names of its volumes."""
+    return {
+        volume["name"]: source["claimName"] if source else f"{pod['metadata']['name']}-{volume['name']}"
+        for volume in pod["spec"].get("volumes") or ()
+        if (source := volume.get("persistentVolumeClaim")) or volume.get("ephemeral")
+    }
+
+
+def _diagnose_size(claim: Document) -> Diagnosis:
+    subject, status = label(claim), claim["status"]
+    wanted, size = claim["spec"]["resources"]["requests"]["storage"], (status.get("capacity") or {}).get("storage")
+    if not size or quantity.parse(size) >= quantity.parse(wanted):
+        return healthy(f"{subject} is bound to the volume {claim['spec'].get('volumeName')}", "its phase", "its size")
+    why = f"{subject} is not resized: it has {size}, but requests {wanted}"
+    if message := next((each["message"] for each in conditions_of(status) if each.get("message")), ""):
+        why += f": {message}"
+    return Diagnosis(why, advice="Its storage driver resizes it. See the conditions and events below.")
+
+
 def _diagnose_pending(claim: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, spec = label(claim), claim["spec"]
-    classes = objects.all(CLASSES)
-    name = spec.get("storageClassName")
+    subject, name = f"{label(claim)} is not bound", volume_matching.class_of(typed(claim, PersistentVolumeClaim))
     if not (objects.is_readable(CLASSES) and objects.is_readable("persistentvolumes")):
         why = next(iter(messages(claim, objects, "ProvisioningFailed", "FailedBinding")), "no event says why")
-        return Diagnosis(f"{subject} is not bound: {why}", advice="You may not list StorageClasses and volumes.")
-    if name is None:
-        if any(_is_default(storageclass) for storageclass in classes):
-            return healthy(f"{subject} gets the default StorageClass soon")
-        why = f"{subject} is not bound: it names no StorageClass, and the cluster has no default one"
-        if not classes:
-            return Diagnosis(why, advice="The cluster has no StorageClass: install a storage driver.")
-        words = ("annotate", "storageclass", _preferred(classes), f"{_IS_DEFAULT}=true", "--overwrite")
-        return Diagnosis(why, kubectl(*words))
-    if name and objects.lacks(CLASSES, name):
-        if _fitting(claim, objects):
-            return healthy(f"{subject} will be bound to an existing volume soon")
-        why = f"{subject} is not bound: there is no StorageClass {name}"
-        if not classes:
-            return Diagnosis(why, advice="The cluster has no StorageClass: install a storage driver.")
-        meant = similar(name, names(classes)) or _preferred(classes)
-        return Diagnosis(why, _recreated(claim, storageClassName=meant))
-    storageclass = objects.get(CLASSES, name) if name else None
-    provisioner = (storageclass or {}).get("provisioner") or NO_PROVISIONER
-    if provisioner == NO_PROVISIONER:
-        return _diagnose_without_provisioner(claim, objects)
-    if failures := messages(claim, objects, "ProvisioningFailed"):
-        return Diagnosis(f"{subject} is not bound: {provisioner} cannot create its volume: {failures[0]}")
+        return Diagnosis(f"{subject}: {why}", advice="You may not list StorageClasses and volumes.")
+    if claim["spec"].get("volumeName"):
+        return _diagnose_named_volume(claim, objects).about(subject)
+    storageclass = (objects.get(CLASSES, name) if name else None) or {}
+    provisioner = storageclass.get("provisioner") or NO_PROVISIONER
+    if provisioner == NO_PROVISIONER and not _fitting(claim, objects):
+        return (_diagnose_volumes(claim, name, objects) or _diagnose_class(claim, name, objects)).about(subject)
     is_selected = volume_matching.SELECTED_NODE in (claim["metadata"].get("annotations") or {})
-    if storageclass and storageclass.get("volumeBindingMode") == "WaitForFirstConsumer" and not is_selected:
-        return healthy(f"{subject} is bound when the first pod that uses it is scheduled")
-    others = [other for other in classes if other["provisioner"] not in (provisioner, NO_PROVISIONER)]
-    why = f"{subject} is not bound: the provisioner {provisioner} of its StorageClass has not created a volume"
-    if objects.lacks("csidrivers.storage.k8s.io", provisioner) and others:
-        return Diagnosis(f"{why}, because it is not installed", _recreated(claim, storageClassName=_preferred(others)))
+    if storageclass.get("volumeBindingMode") == "WaitForFirstConsumer" and not is_selected:
+        return _diagnose_consumers(claim, objects)
+    if provisioner == NO_PROVISIONER:
+        return unknown(f"{subject} yet, although a volume fits")
+    if failures := messages(claim, objects, "ProvisioningFailed"):
+        why = f"{subject}: {provisioner} cannot create its volume: {failures[0]}"
+        return Diagnosis(why, advice="Change what the message names.")
+    why = f"{subject}: the provisioner {provisioner} of its StorageClass has not created a volume"
     return Diagnosis(why, advice=f"Check whether {provisioner} is installed and running.")
+
+
+def _diagnose_named_volume(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    name = claim["spec"]["volumeName"]
+    volume = objects.get("persistentvolumes", name)
+    if volume is None:
+        return Diagnosis(f"there is no volume {name}", advice="Create it, or create the claim without volumeName.")
+    if is_retained(volume):
+        return diagnose_released(volume, claim)
+    pair = typed(volume, PersistentVolume), typed(claim, PersistentVolumeClaim)
+    if (held := volume["spec"].get("claimRef")) and not volume_matching.holds(*pair):
+        why = f"the volume {name} belongs to the claim {held.get('namespace')}/{held.get('name')}"
+        return Diagnosis(why, advice="A volume has only one claim. Create another volume.")
+    return _diagnose_misfit(claim, volume) or unknown(f"the volume {name} fits")
+
+
+def _diagnose_consumers(claim: Document, objects: ClusterObjects) -> Diagnosis:
+    """The claim is bound when the scheduler selects a node for one of its pods."""
+    subject, pods = label(claim), list(filter(is_active, pods_using(claim, objects)))
+    if not pods:
+        state = f"{subject} is bound when the first pod that uses it is scheduled, and no pod uses it"
+        return healthy(state, "its StorageClass", "the pods of its namespace")
+    if waiting := names(pod for pod in pods if not pod["spec"].get("nodeName")):
+        command = f"minik8s why -n {claim['metadata']['namespace']} pod/{waiting[0]}"
+        return unknown(f"{subject} is bound when the pod {waiting[0]} is scheduled", f"Ask for the pod: {command}")
+    pod = pods[0]
+    why = (
+        f"{subject} is not bound: the pod {names(pods)[0]} sets nodeName, so no scheduler selects a node for the claim"
+    )
+    node = objects.get("nodes", pod["spec"]["nodeName"])
+    hostname = (node["metadata"].get("labels") or {}).get(_HOSTNAME) if node else None
+    edits = [Edit(("nodeName",), action=REMOVE), Edit(("nodeSelector", _HOSTNAME), hostname)]
+    fix = template_of(pod, objects).change(edits, pod) if hostname else None
+    return Diagnosis(why, fix, "" if fix else "Select the node with a nodeSelector instead.")
+
+
+def _diagnose_class(claim: Document, name: str, objects: ClusterObjects) -> Diagnosis:
+    """No provisioner creates a volume for the claim, and no volume of its class is available."""
+    classes = objects.all(CLASSES)
+    dynamic = [each for each in classes if each["provisioner"] != NO_PROVISIONER]
+    chosen = names(filter(_is_default, dynamic)) or names(dynamic)
+    if not name and claim["spec"].get("storageClassName") is None:
+        if any(map(_is_default, classes)):
+            return unknown("it has not got the default StorageClass yet")
+        why = "it names no StorageClass, and the cluster has no default one"
+        if len(chosen) == 1:
+            fix = kubectl("annotate", "storageclass", chosen[0], f"{_IS_DEFAULT}=true", "--overwrite")
+            return Diagnosis(why, fix, assumption=f"{chosen[0]} should be the default for all claims")
+    elif name and name not in names(classes):
+        why = f"there is no StorageClass {name}, and no volume of this class is available"
+        if meant := similar(name, names(classes)):
+            return Diagnosis(f"there is no StorageClass {name}, but {meant}", _recreated(claim, storageClassName=meant))
+    else:
+        why = f"its StorageClass {name or json.dumps(name)} creates no volumes, and no volume is available"
+    if len(chosen) != 1:
+        return Diagnosis(why, advice="Create a PersistentVolume, or name a StorageClass that creates volumes.")
+    fix = _recreated(claim, storageClassName=chosen[0])
+    return Diagnosis(why, fix, assumption=f"a new volume of the class {chosen[0]} is enough")
 
 
 def diagnose_missing_claim(pod: Document, volume: str, name: str, objects: ClusterObjects) -> Diagnosis:
@@ -78,47 +164,49 @@ def diagnose_missing_claim(pod: Document, volume: str, name: str, objects: Clust
     spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     metadata = {"name": name, "namespace": namespace}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
-    return Diagnosis(why, applied(claim))
+    return Diagnosis(why, applied(claim), assumption="an empty volume of 1Gi is enough")
 
 
-def _diagnose_without_provisioner(claim: Document, objects: ClusterObjects) -> Diagnosis:
-    """The claim needs an existing volume: compares it with each of them."""
-    subject = label(claim)
-    if _fitting(claim, objects):
-        return healthy(f"{subject} will be bound to an existing volume soon")
-    typed_claim = typed(claim, PersistentVolumeClaim)
-    rows, free = [], []
+def _diagnose_volumes(claim: Document, class_name: str, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why the unused volumes of a claim's class do not fit; None if there are none."""
+    rows, diagnoses = [], []
     for volume in objects.all("persistentvolumes"):
-        phase = (volume.get("status") or {}).get("phase")
-        misfit = volume_matching.mismatch(typed_claim, typed(volume, PersistentVolume))
-        rows.append((volume["metadata"]["name"], phase or "-", misfit or "-"))
-        if phase == "Available":
-            free.append((misfit, volume))
-    details = Section("Volumes", ("VOLUME", "PHASE", "REASON"), tuple(rows))
-    name = claim["spec"].get("storageClassName") or '""'
-    why = f"{subject} is not bound: its StorageClass {name} creates no volumes, and "
-    if not free:
-        classes = [
-            storageclass for storageclass in objects.all(CLASSES) if storageclass["provisioner"] != NO_PROVISIONER
-        ]
-        fix = _recreated(claim, storageClassName=_preferred(classes)) if classes else None
-        advice = "" if fix else "Create a PersistentVolume."
-        return Diagnosis(f"{why}no volume is available", fix, advice).with_details(details)
-    misfit, volume = min(free, key=lambda pair: ("class" in pair[0], pair[1]["metadata"]["name"]))
-    spec = volume["spec"]
+        if volume_matching.class_of(typed(volume, PersistentVolume)) != class_name:
+            continue
+        phase, misfit = (volume.get("status") or {}).get("phase"), _diagnose_misfit(claim, volume)
+        rows.append((volume["metadata"]["name"], phase or "-", misfit.cause if misfit else "-"))
+        if is_retained(volume) and not misfit:
+            was_own = volume["spec"]["claimRef"].get("name") == claim["metadata"]["name"]
+            diagnoses.append((0 if was_own else 2, diagnose_released(volume, claim)))
+        elif phase == "Available" and misfit and not volume["spec"].get("claimRef"):
+            diagnoses.append((1, misfit))
+    if not diagnoses:
+        return None
+    _, diagnosis = min(diagnoses, key=lambda ranked: ranked[0])
+    return diagnosis.with_details(Section("Volumes", ("VOLUME", "PHASE", "REASON"), tuple(rows)))
+
+
+def _diagnose_misfit(claim: Document, volume: Document) -> Diagnosis | None:
+    """Returns why a volume does not fit a claim; None if it does."""
+    name, spec, typed_volume = volume["metadata"]["name"], volume["spec"], typed(volume, PersistentVolume)
+    misfit = volume_matching.mismatch(typed(claim, PersistentVolumeClaim), typed_volume)
+    selector = None if claim["spec"].get("volumeName") else claim["spec"].get("selector")
+    if selector and not label_selector_matches(selector, volume["metadata"].get("labels")):
+        return Diagnosis(f"the volume {name} does not match its selector", advice="Label the volume.")
+    if not misfit:
+        return None
+    reasons = {"requested PV is too small": "is too small", "incompatible accessMode": "has other access modes"}
     changes = {
         "requested PV is too small": {"resources": {"requests": {"storage": spec["capacity"]["storage"]}}},
         "incompatible accessMode": {"accessModes": spec.get("accessModes")},
         "incompatible volumeMode": {"volumeMode": spec.get("volumeMode")},
         "storageClassName does not match": {"storageClassName": spec.get("storageClassName") or ""},
-    }
-    reasons = {
-        "requested PV is too small": f"the available volume {volume['metadata']['name']} is too small",
-        "incompatible accessMode": f"the available volume {volume['metadata']['name']} has other access modes",
-    }
-    shown = reasons.get(misfit, f"the available volume {volume['metadata']['name']} does not fit: {misfit}")
-    fix = _recreated(claim, **changes[misfit]) if misfit in changes else None
-    return Diagnosis(why + shown, fix).with_details(details)
+    }.get(misfit, {})
+    changed = typed(claim | {"spec": claim["spec"] | changes}, PersistentVolumeClaim)
+    why = f"the volume {name} {reasons.get(misfit, f'does not fit: {misfit}')}"
+    if volume_matching.mismatch(changed, typed_volume):
+        return Diagnosis(why, advice="Create a volume that fits, or create the claim again.")
+    return Diagnosis(why, _recreated(claim, **changes), assumption="this volume is right for the claim")
 
 
 def _fitting(claim: Document, objects: ClusterObjects) -> bool:
@@ -136,14 +224,6 @@ def _recreated(claim: Document, **changes: Any) -> ShellCommand:
     notes = metadata.get("annotations") or {}
     metadata["annotations"] = {key: note for key, note in notes.items() if not key.startswith(_SET_BY_CONTROLLERS)}
     return replacement(changed)
-
-
-def _preferred(classes: Any) -> str:
-    """Returns the name of the default StorageClass, or of the first one that creates volumes."""
-    order = sorted(
-        classes, key=lambda storageclass: (not _is_default(storageclass), storageclass["provisioner"] == NO_PROVISIONER)
-    )
-    return str(order[0]["metadata"]["name"])
 
 
 def _is_default(storageclass: Document) -> bool:

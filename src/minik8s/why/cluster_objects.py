@@ -5,6 +5,7 @@ and `reading` repeats it with these objects. So only the necessary objects are r
 """
 
 import difflib
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
@@ -23,6 +24,9 @@ RESOURCES: Mapping[str, str] = {
 }
 """Kind → resource, for built-in kinds."""
 
+_SEPARATOR = re.compile(r"[-._/:]")
+_SIMILARITY_MIN = 0.8
+
 LOGS = "pods/log"
 """The resource of documents with the `lines` that a container printed. Their name is `POD/CONTAINER`."""
 
@@ -33,6 +37,10 @@ class NotRead(Exception):
     def __init__(self, key: Key) -> None:
         super().__init__(key)
         self.key = key
+
+
+class NotReadable(Exception):
+    """The user may not list objects without which there is no answer. The argument is their resource."""
 
 
 class ClusterObjects:
@@ -48,6 +56,13 @@ class ClusterObjects:
     def all(self, resource: str, namespace: str = "") -> Sequence[Document]:
         """Returns the objects of a resource, in one or all namespaces; none if the user may not read them."""
         return self._read(resource, namespace) or ()
+
+    def required(self, resource: str, namespace: str = "") -> Sequence[Document]:
+        """Returns the objects of a resource, for conclusions from what is missing. Raises NotReadable."""
+        documents = self._read(resource, namespace)
+        if documents is None:
+            raise NotReadable(resource)
+        return documents
 
     def is_readable(self, resource: str, namespace: str = "") -> bool:
         """Whether the user may list the objects."""
@@ -131,8 +146,37 @@ def condition(document: Document, type_: str) -> Document:
 
 
 def similar(name: str, others: Iterable[str]) -> str:
-    """Returns the name that was probably meant; "" if none is similar."""
-    return next(iter(difflib.get_close_matches(name, sorted(set(others)), 1, 0.7)), "")
+    """Returns the only other name that differs from `name` by a typing error; "" if there is none, or several."""
+    candidates = {other for other in others if other != name and _is_typing_error(name.lower(), other.lower())}
+    return candidates.pop() if len(candidates) == 1 else ""
+
+
+def _is_typing_error(name: str, other: str) -> bool:
+    """Whether only the spelling of one word differs. Other numbers and words, as in `db-2` or `db-test`, are meant."""
+    words, other_words = _SEPARATOR.split(name), _SEPARATOR.split(other)
+    if len(words) != len(other_words) or re.findall(r"\d+", name) != re.findall(r"\d+", other):
+        return False
+    different = [pair for pair in zip(words, other_words, strict=True) if pair[0] != pair[1]]
+    return len(different) <= 1 and all(
+        sorted(word) == sorted(right) or difflib.SequenceMatcher(None, word, right).ratio() >= _SIMILARITY_MIN
+        for word, right in different
+    )
+
+
+def is_observed(document: Document) -> bool:
+    """Whether the controller has seen the current spec of an object, so that the status describes it."""
+    return (document.get("status") or {}).get("observedGeneration") == document["metadata"].get("generation")
+
+
+def is_active(pod: Document) -> bool:
+    """Whether a pod has neither ended nor been deleted."""
+    has_ended = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    return not has_ended and not pod["metadata"].get("deletionTimestamp")
+
+
+def is_true(document: Document, type_: str) -> bool:
+    """Whether a condition of an object has the status True."""
+    return condition(document, type_).get("status") == "True"
 
 
 def names(documents: Iterable[Document]) -> list[str]:

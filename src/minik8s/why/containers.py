@@ -2,26 +2,28 @@
 
 import re
 import shlex
-from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api.quantity import parse
 from minik8s.control.scheduler.pod_info import MEMORY
 from minik8s.why import images
 from minik8s.why.cluster_objects import ClusterObjects
-from minik8s.why.diagnosis import Diagnosis, healthy, kubectl
+from minik8s.why.diagnosis import Diagnosis, kubectl, unknown
 from minik8s.why.event_log import messages
 from minik8s.why.images import container_of
 from minik8s.why.node_remedies import amount
 from minik8s.why.pod_template import template_of
 from minik8s.why.previous_revision import undo
 from minik8s.why.probes import FIELDS, probe_edits
-from minik8s.why.references import diagnose_references
+from minik8s.why.program_output import without_secrets
+from minik8s.why.references import diagnose_references, references_of
 from minik8s.why.spec_edits import REMOVE, Edit
 
 Document = dict[str, Any]
-_NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun", "PostStartHookError")
-_NO_PROGRAM = re.compile(r"no such file|not found|cannot find|permission denied", re.IGNORECASE)
+_NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
+_KILLED = (137, 143)  # the exit codes after SIGKILL and SIGTERM
+_NO_PROGRAM = re.compile(r"no such file|not found|cannot find", re.IGNORECASE)
+_UNDONE = "This returns to the previous revision, whose pods are ready."
 _ROOT = "runAsNonRoot"
 
 
@@ -40,26 +42,34 @@ def _diagnose(pod: Document, status: Document, objects: ClusterObjects) -> Diagn
     waiting = state.get("waiting") or {}
     reason, message = waiting.get("reason") or "", waiting.get("message") or ""
     if reason in images.ERRORS and "is not a program of this machine" in message and _words(pod, name):
-        return _diagnose_start(pod, name, "not found", objects)
+        return _diagnose_command(pod, name, objects)
     if reason in images.ERRORS:
-        shown = next((event for event in messages(pod, objects, "Failed") if "pull" in event and ":" in event), message)
+        events = messages(pod, objects, "Failed", container=name)
+        shown = next((event for event in events if "pull" in event and ":" in event), message)
         return images.diagnose_image(pod, status, reason, message if "Back-off" not in message else shown, objects)
     if reason == "CreateContainerConfigError":
         return _diagnose_configuration(pod, name, message, objects)
     if reason in _NOT_STARTED:
         return _diagnose_start(pod, name, message, objects)
-    if ended := _last_end(status):
-        return _diagnose_end(pod, status, ended, objects)
+    if reason == "PostStartHookError":
+        return _diagnose_hook(pod, name, without_secrets(message, pod, objects), objects)
     if state.get("running") and not status.get("ready"):
-        return _diagnose_probe(pod, name, objects, "Startup", "Readiness")
+        since = state["running"].get("startedAt") or ""
+        if failures := messages(pod, objects, "FailedPostStartHook", container=name, since=since):
+            return _diagnose_hook(pod, name, failures[0], objects)
+        if diagnosis := _diagnose_probe(pod, name, objects, "Startup", "Readiness", since=since):
+            return diagnosis
+    if ended := _last_end(pod, status):
+        return _diagnose_end(pod, status, ended, objects)
     return None
 
 
-def _last_end(status: Document) -> Document:
-    """Returns how a container ended that did not succeed; {} for others."""
+def _last_end(pod: Document, status: Document) -> Document:
+    """Returns how a container ended that has failed, or that should have kept running; {} for others."""
     ended = status["state"].get("terminated") or (status.get("lastState") or {}).get("terminated") or {}
-    is_failure = ended.get("exitCode") or (status["state"].get("waiting") or {}).get("reason") == "CrashLoopBackOff"
-    return ended if is_failure else {}
+    field, container = container_of(pod, status["name"])
+    policy = container.get("restartPolicy") or (field == "containers" and pod["spec"].get("restartPolicy", "Always"))
+    return ended if ended.get("exitCode") or policy == "Always" else {}
 
 
 def _diagnose_configuration(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
@@ -68,25 +78,47 @@ def _diagnose_configuration(pod: Document, name: str, message: str, objects: Clu
     field, _ = container_of(pod, name)
     if _ROOT in message:
         edit = Edit((field, name, "securityContext", "runAsUser"), 1000)
-        why = f"container {name} must not run as root, but its image does"
-        return Diagnosis(why, template_of(pod, objects).change([edit], pod))
-    if "not found" in message or "couldn't find key" in message:
-        return healthy(f"container {name} will start soon: what it lacked exists now")
+        why = f"container {name} must not run as root: {message}"
+        return Diagnosis(why, template_of(pod, objects).change([edit], pod), assumption="it works as the user 1000")
+    if re.search("not found|couldn't find key", message) and _are_readable(pod, objects):
+        return unknown(f"what container {name} lacked exists now", "The kubelet tries it again.")
     return Diagnosis(f"container {name} cannot be created: {message}", advice="Change the container's configuration.")
 
 
+def _are_readable(pod: Document, objects: ClusterObjects) -> bool:
+    """Whether the user may read all ConfigMaps and Secrets that a pod needs."""
+    namespace = pod["metadata"]["namespace"]
+    return all(objects.get(each.resource, each.name, namespace) for each in references_of(pod["spec"]))
+
+
 def _diagnose_start(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
-    """The container's program could not be started."""
+    """The runtime could not start the container. Only a message that names the program points to its command."""
+    program = next(iter(container_of(pod, name)[1].get("command") or ()), "")
+    if program and _NO_PROGRAM.search(message) and re.search(rf"[\s\"']{re.escape(program)}[\\\"':]", f" {message}:"):
+        return _diagnose_command(pod, name, objects)
+    advice = f"The container runtime of the node {pod['spec'].get('nodeName')} reports this. Its log may say more."
+    return Diagnosis(f"container {name} cannot be started: {message}", advice=advice)
+
+
+def _diagnose_command(pod: Document, name: str, objects: ClusterObjects) -> Diagnosis:
+    """The program in the container's command does not exist."""
     field, container = container_of(pod, name)
-    template, command = template_of(pod, objects), container.get("command") or ()
-    why = f"container {name} cannot be started: {message}"
-    if command and _NO_PROGRAM.search(message):
-        why = f"container {name} cannot be started: there is no program {command[0]!r} in its image"
-        if words := _words(pod, name):
-            edit = Edit((field, name, "command"), words)
-            return Diagnosis(f"{why}: the command is not split into words", template.change([edit], pod))
-        return Diagnosis(why, undo(template, objects) or template.change([_without_command(field, name)], pod))
-    return Diagnosis(why, undo(template, objects), "Change the container's command or image.")
+    template = template_of(pod, objects)
+    why = f"container {name} cannot be started: there is no program {container['command'][0]!r} in its image"
+    if words := _words(pod, name):
+        edit = Edit((field, name, "command"), words)
+        return Diagnosis(f"{why}: the command is not split into words", template.change([edit], pod))
+    if fix := undo(template, objects, pod=pod):
+        return Diagnosis(why, fix, _UNDONE)
+    fix = template.change([Edit((field, name, "command"), action=REMOVE)], pod)
+    return Diagnosis(why, fix, assumption="the image's own command is right")
+
+
+def _diagnose_hook(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
+    field, _ = container_of(pod, name)
+    why = f"the postStart hook of container {name} fails, so the kubelet stops the container: {_first_line(message)}"
+    fix = template_of(pod, objects).change([Edit((field, name, "lifecycle", "postStart"), action=REMOVE)], pod)
+    return Diagnosis(why.removesuffix(": "), fix, assumption="the container works without the hook")
 
 
 def _words(pod: Document, name: str) -> list[str]:
@@ -96,53 +128,74 @@ def _words(pod: Document, name: str) -> list[str]:
     return [*shlex.split(command[0]), *command[1:]] if is_plain else []
 
 
-def _without_command(field: str, name: str) -> Edit:
-    return Edit((field, name, "command"), action=REMOVE)
-
-
 def _diagnose_end(pod: Document, status: Document, ended: Document, objects: ClusterObjects) -> Diagnosis:
     name, code, restarts = status["name"], ended.get("exitCode"), status.get("restartCount") or 0
-    field, container = container_of(pod, name)
     template = template_of(pod, objects)
     again = f" ({restarts} restarts)" if restarts else ""
     if ended.get("reason") == "OOMKilled":
-        limit = str(((container.get("resources") or {}).get("limits") or {}).get(MEMORY) or "")
-        why = f"container {name} was killed because it used more memory than its limit"
-        edit = Edit((field, name, "resources", "limits", MEMORY), amount(MEMORY, 2 * int(parse(limit or "0"))))
-        fix = template.change([edit], pod) if limit else None
-        return Diagnosis(f"{why} of {limit}{again}" if limit else f"{why}{again}", fix, "" if fix else "Free memory.")
+        return _diagnose_memory(pod, name, again, objects)
     if ended.get("reason") in _NOT_STARTED:
         return _diagnose_start(pod, name, ended.get("message") or "", objects)
-    killed = [message for message in messages(pod, objects, "Killing") if f"ontainer {name} failed" in message]
-    if killed and (diagnosis := _diagnose_probe(pod, name, objects, "Startup", "Liveness")):
-        return diagnosis
-    if code == 127 and container.get("command"):
-        return _diagnose_start(pod, name, "not found", objects)
-    lines = [line for line in objects.log(pod, name) if line.strip()]
-    said = f": {lines[-1].strip()}" if lines else ""
-    why = f"container {name} ended with exit code {code}{said}{again}"
-    if not status.get("ready") and (command := undo(template, objects, is_ready=False)):
-        return Diagnosis(why, command)
-    words = ("logs", pod["metadata"]["name"], "-c", name, *(("--previous",) if restarts else ()))
-    return Diagnosis(why, kubectl(*words, namespace=pod["metadata"]["namespace"]), "The log shows what it lacks.")
+    if stopped := _diagnose_stop(pod, name, ended, objects):
+        return stopped
+    lines = [line.strip() for line in objects.log(pod, name) if line.strip()]
+    output = f": {without_secrets(lines[-1], pod, objects)}" if lines else ""
+    why = f"container {name} ended with exit code {code}{output}{again}"
+    log = _log_advice(pod, name, *(("--previous",) if restarts and not status["state"].get("terminated") else ()))
+    if status.get("ready"):
+        return Diagnosis(why, advice=f"This was at {ended.get('finishedAt')}. {log}")
+    if fix := undo(template, objects, pod=pod):
+        return Diagnosis(why, fix, _UNDONE)
+    if fix := undo(template, objects, is_ready=False, pod=pod):
+        return Diagnosis(why, fix, log, assumption="the previous revision worked")
+    if not code:
+        why = f"container {name} is started again and again: its program ends with exit code 0{again}"
+        return Diagnosis(why, advice="Give it a program that keeps running, or use a Job.")
+    return Diagnosis(why, advice=log)
 
 
-def _diagnose_probe(pod: Document, name: str, objects: ClusterObjects, *kinds: str) -> Diagnosis | None:
-    """Returns why a probe of a container fails, by the events about it; None if none of these probes failed."""
+def _diagnose_memory(pod: Document, name: str, again: str, objects: ClusterObjects) -> Diagnosis:
     field, container = container_of(pod, name)
-    for kind in kinds:
-        message = next((text for text in messages(pod, objects, "Unhealthy") if f"{kind} probe" in text), "")
-        if not message or not container.get(FIELDS[kind]):
-            continue
-        detail = message.partition(": ")[2] or message
-        why, edits = probe_edits(container, FIELDS[kind], detail)
-        shown = f"the {kind.lower()} probe of container {name} fails: {why or _first_line(detail)}"
-        below: Sequence[Edit] = [edit.below((field, name)) for edit in edits]
-        if edits and (fix := template_of(pod, objects).change(below, pod)):
-            return Diagnosis(shown, fix)
-        command = kubectl("logs", pod["metadata"]["name"], "-c", name, namespace=pod["metadata"]["namespace"])
-        return Diagnosis(shown, command, "The log shows why the program does not answer.")
+    why = f"container {name} was killed for lack of memory"
+    if not (limit := ((container.get("resources") or {}).get("limits") or {}).get(MEMORY)):
+        return Diagnosis(f"{why}{again}", advice="It has no limit of its own. Check the memory of its pod and node.")
+    more = amount(MEMORY, 2 * int(parse(limit)))
+    fix = template_of(pod, objects).change([Edit((field, name, "resources", "limits", MEMORY), more)], pod)
+    return Diagnosis(f"{why}, with a limit of {limit}{again}", fix, assumption=f"{more} are enough")
+
+
+def _diagnose_stop(pod: Document, name: str, ended: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why the kubelet has stopped a container; None if it ended by itself."""
+    # Kubelets drop events that repeat often, so older ones count if a signal has ended the container.
+    since = "" if ended.get("exitCode") in _KILLED else ended.get("startedAt") or ""
+    if failures := messages(pod, objects, "FailedPostStartHook", container=name, since=since):
+        return _diagnose_hook(pod, name, failures[0], objects)
+    for message in messages(pod, objects, "Killing", since=since):
+        if match := re.search(rf"ontainer {re.escape(name)} failed (liveness|startup) probe", message):
+            return _diagnose_probe(pod, name, objects, match[1].capitalize())
     return None
+
+
+def _diagnose_probe(
+    pod: Document, name: str, objects: ClusterObjects, *kinds: str, since: str = ""
+) -> Diagnosis | None:
+    """Returns why a probe of a container fails, by the last event about it; None if none of these probes failed."""
+    field, container = container_of(pod, name)
+    for message in messages(pod, objects, "Unhealthy", container=name, since=since):
+        kind = message.partition(" ")[0]
+        if kind not in kinds or not container.get(FIELDS[kind]):
+            continue
+        detail = message.partition(": ")[2]
+        assumption, edits = probe_edits(container, FIELDS[kind], detail)
+        why = f"the {kind.lower()} probe of container {name} fails: {_first_line(detail)}".removesuffix(": ")
+        fix = template_of(pod, objects).change([edit.below((field, name)) for edit in edits], pod)
+        return Diagnosis(why, fix, _log_advice(pod, name), assumption=assumption)
+    return None
+
+
+def _log_advice(pod: Document, name: str, *flags: str) -> str:
+    words = ("logs", pod["metadata"]["name"], "-c", name, *flags)
+    return f"Read its log: {kubectl(*words, namespace=pod['metadata']['namespace']).text()}"
 
 
 def _first_line(text: str) -> str:

@@ -4,13 +4,16 @@ import json
 import re
 from typing import Any
 
+from minik8s.why.claims import pods_using
 from minik8s.why.cluster_objects import ClusterObjects, condition, label, names
-from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, healthy, kubectl
+from minik8s.why.diagnosis import Diagnosis, ShellCommand, kubectl, unknown
 
 Document = dict[str, Any]
 APISERVICES = "apiservices.apiregistration.k8s.io"
 _REMAINING = re.compile(r"([\w-]+)\.([\w.-]*) has \d+ resource instances")
 _FOREGROUND = "foregroundDeletion"
+_DATA_MAY_GO = "you no longer need the data"
+_MACHINE_IS_OFF = "the machine is off, so that the containers no longer run"
 
 
 def diagnose_deletion(document: Document, objects: ClusterObjects, resource: str = "") -> Diagnosis:
@@ -20,23 +23,27 @@ def diagnose_deletion(document: Document, objects: ClusterObjects, resource: str
         return _diagnose_namespace(document, objects)
     subject, metadata = f"{label(document)} is not deleted", document["metadata"]
     finalizers = metadata.get("finalizers") or []
-    if "kubernetes.io/pvc-protection" in finalizers:
+    if "kubernetes.io/pvc-protection" in finalizers and kind == "PersistentVolumeClaim":
         return _diagnose_claim(subject, document, objects)
     if "kubernetes.io/pv-protection" in finalizers and (claim := (document["spec"].get("claimRef") or {}).get("name")):
         fix = kubectl("delete", "persistentvolumeclaim", claim, namespace=document["spec"]["claimRef"]["namespace"])
-        return Diagnosis(f"{subject}: the PersistentVolumeClaim {claim} uses it", fix)
+        return Diagnosis(f"{subject}: the PersistentVolumeClaim {claim} uses it", fix, assumption=_DATA_MAY_GO)
     if "customresourcecleanup.apiextensions.k8s.io" in finalizers:
         return _diagnose_definition(subject, document, objects)
     if others := [finalizer for finalizer in finalizers if finalizer != _FOREGROUND]:
-        why = f"{subject}: it has the finalizer {others[0]}, and the controller for it has not removed it"
-        return Diagnosis(why, without_finalizer(resource, document, others[0]))
+        return _diagnose_finalizer(resource, document, others[0]).about(subject)
     if _FOREGROUND in finalizers:
-        return Diagnosis(
-            f"{subject}: it waits for the objects that it owns", without_finalizer(resource, document, _FOREGROUND)
-        )
+        fix = without_finalizer(resource, document, _FOREGROUND)
+        return Diagnosis(f"{subject}: it waits for the objects that it owns", fix, assumption="they may end after it")
     if kind == "Pod":
         return _diagnose_pod(subject, document, objects)
-    return healthy(f"{label(document)} is being deleted")
+    return unknown(f"{label(document)} is being deleted")
+
+
+def _diagnose_finalizer(resource: str, document: Document, finalizer: str) -> Diagnosis:
+    why = f"it has the finalizer {finalizer}, and the controller for it has not removed it"
+    assumption = "that controller is gone for good, and nothing needs to be cleaned up"
+    return Diagnosis(why, without_finalizer(resource, document, finalizer), assumption=assumption)
 
 
 def without_finalizer(resource: str, document: Document, finalizer: str) -> ShellCommand:
@@ -54,28 +61,20 @@ def _diagnose_pod(subject: str, pod: Document, objects: ClusterObjects) -> Diagn
     node = objects.get("nodes", name) if name else None
     force = kubectl("delete", "pod", metadata["name"], "--force", "--grace-period=0", namespace=metadata["namespace"])
     if name and objects.lacks("nodes", name):
-        return Diagnosis(f"{subject}: its node {name} no longer exists", force)
+        return Diagnosis(f"{subject}: its node {name} no longer exists", force, assumption=_MACHINE_IS_OFF)
     if node and condition(node, "Ready").get("status") != "True":
-        return Diagnosis(f"{subject}: its node {name} is not ready, so its kubelet cannot stop the containers", force)
+        why = f"{subject}: its node {name} is not ready, so its kubelet does not report the end of the containers"
+        return Diagnosis(why, force, assumption=_MACHINE_IS_OFF)
     seconds = metadata.get("deletionGracePeriodSeconds") or 0
-    return healthy(f"{label(pod)} is being deleted: its containers have {seconds} s to end")
+    return unknown(f"{label(pod)} is being deleted: its containers have {seconds} s to end")
 
 
 def _diagnose_claim(subject: str, claim: Document, objects: ClusterObjects) -> Diagnosis:
-    namespace, name = claim["metadata"]["namespace"], claim["metadata"]["name"]
-    users = [
-        pod
-        for pod in objects.all("pods", namespace)
-        if pod["spec"].get("nodeName")
-        and any(
-            (volume.get("persistentVolumeClaim") or {}).get("claimName") == name
-            for volume in pod["spec"].get("volumes") or ()
-        )
-    ]
+    users = [pod for pod in pods_using(claim, objects) if pod["spec"].get("nodeName")]
     if not users:
-        return healthy(f"{label(claim)} is deleted soon: no pod uses it")
-    fix = kubectl("delete", "pod", *names(users), namespace=namespace)
-    return Diagnosis(f"{subject}: the pod {names(users)[0]} uses it", fix)
+        return unknown(f"{label(claim)} is being deleted, and no pod uses it")
+    fix = kubectl("delete", "pod", *names(users), namespace=claim["metadata"]["namespace"])
+    return Diagnosis(f"{subject}: the pod {names(users)[0]} uses it", fix, assumption=f"{_DATA_MAY_GO} and the pod")
 
 
 def _diagnose_definition(subject: str, definition: Document, objects: ClusterObjects) -> Diagnosis:
@@ -84,28 +83,18 @@ def _diagnose_definition(subject: str, definition: Document, objects: ClusterObj
     for document in objects.all(resource):
         if document["metadata"].get("finalizers"):
             return diagnose_deletion(document, objects, resource).about(subject)
-    return healthy(f"{label(definition)} is being deleted with its objects")
+    return unknown(f"{label(definition)} is being deleted with its objects")
 
 
 def _diagnose_namespace(namespace: Document, objects: ClusterObjects) -> Diagnosis:
     name = namespace["metadata"]["name"]
     subject = f"Namespace {name} is not deleted"
-    rows = tuple(
-        (state["type"], state["status"], state.get("message") or "")
-        for state in (namespace.get("status") or {}).get("conditions") or ()
-    )
-    details = Section("Conditions", ("CONDITION", "STATUS", "MESSAGE"), rows)
-    return _blocker(subject, namespace, objects).with_details(details)
-
-
-def _blocker(subject: str, namespace: Document, objects: ClusterObjects) -> Diagnosis:
-    name = namespace["metadata"]["name"]
     if condition(namespace, "NamespaceDeletionDiscoveryFailure").get("status") == "True":
         for service in objects.all(APISERVICES):
             if condition(service, "Available").get("status") == "False":
                 api = service["metadata"]["name"]
                 why = f"{subject}: the server of the APIService {api} does not respond, so its objects are unknown"
-                return Diagnosis(why, kubectl("delete", "apiservice", api))
+                return Diagnosis(why, kubectl("delete", "apiservice", api), assumption="that server is gone for good")
     for type_ in ("NamespaceContentRemaining", "NamespaceFinalizersRemaining"):
         for plural, group in _REMAINING.findall(condition(namespace, type_).get("message") or ""):
             resource = f"{plural}.{group}" if group else plural
@@ -113,12 +102,11 @@ def _blocker(subject: str, namespace: Document, objects: ClusterObjects) -> Diag
                 document for document in objects.all(resource, name) if document["metadata"].get("deletionTimestamp")
             ]
             for document in sorted(stuck, key=lambda document: not document["metadata"].get("finalizers")):
-                if not (diagnosis := diagnose_deletion(document, objects, resource)).is_healthy:
+                if (diagnosis := diagnose_deletion(document, objects, resource)).is_problem:
                     return diagnosis.about(subject)
     if finalizers := namespace["metadata"].get("finalizers"):
-        why = f"{subject}: it has the finalizer {finalizers[0]}, and the controller for it has not removed it"
-        return Diagnosis(why, without_finalizer("namespace", namespace, finalizers[0]))
+        return _diagnose_finalizer("namespace", namespace, finalizers[0]).about(subject)
     failure = condition(namespace, "NamespaceDeletionContentFailure")
     if failure.get("status") == "True":
         return Diagnosis(f"{subject}: {failure.get('message')}", advice="Remove what refuses the deletion.")
-    return healthy(f"Namespace {name} is being deleted")
+    return unknown(f"Namespace {name} is being deleted")

@@ -35,9 +35,10 @@ class Section(msgspec.Struct, frozen=True):
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
-    """The result of `minik8s why`: `cause` names the problem, and `fix` is the smallest change that resolves it.
+    """The result of `minik8s why`: a problem, no problem in what was `checked`, or no known cause.
 
-    Without a `fix`, `advice` says what to do.
+    `cause` only has facts from the cluster. `fix` is the smallest change that resolves the problem. If it depends on
+    something that the cluster does not show, `assumption` names that. Without a `fix`, `advice` says what to do.
     """
 
     cause: str
@@ -45,20 +46,32 @@ class Diagnosis(msgspec.Struct, frozen=True):
     advice: str = ""
     is_healthy: bool = False
     details: tuple[Section, ...] = ()
+    assumption: str = ""  # continues «If …»
+    checked: tuple[str, ...] = ()  # not empty if `is_healthy`
+    is_unknown: bool = False
+
+    @property
+    def is_problem(self) -> bool:
+        return not (self.is_healthy or self.is_unknown)
 
     def about(self, subject: str) -> "Diagnosis":
         """Returns the same answer for an object that has the problem because of another one."""
         return msgspec.structs.replace(self, cause=f"{subject}: {self.cause}")
 
     def with_details(self, *sections: Section | None) -> "Diagnosis":
-        """Returns the answer with further details. Empty sections are left out."""
-        more = tuple(section for section in sections if section is not None and section.rows)
+        """Returns the answer with further details. Empty sections and repeated ones are left out."""
+        more = tuple(section for section in sections if section and section.rows and section not in self.details)
         return msgspec.structs.replace(self, details=(*self.details, *more))
 
 
-def healthy(state: str) -> Diagnosis:
-    """Returns the answer for an object without a problem."""
-    return Diagnosis(state, is_healthy=True)
+def healthy(state: str, *checked: str) -> Diagnosis:
+    """Returns the answer for an object that has passed these checks, such as «its conditions»."""
+    return Diagnosis(state, is_healthy=True, checked=checked)
+
+
+def unknown(state: str, advice: str = "") -> Diagnosis:
+    """Returns the answer for an object that is not known to work, although no cause was found. It may need time."""
+    return Diagnosis(state, advice=advice, is_unknown=True)
 
 
 def kubectl(*words: str, namespace: str = "") -> ShellCommand:
@@ -77,3 +90,8 @@ def json_patch(resource: str, document: Document, operations: Sequence[Document]
 def applied(document: Document) -> ShellCommand:
     """Returns the command that creates an object, or changes it."""
     return ShellCommand((("apply", "-f", "-"),), json.dumps(document, separators=(",", ":")))
+
+
+def replace_field(resource: str, document: Document, pointer: str, value: Any) -> ShellCommand:
+    """Returns the command that replaces the field at a JSON pointer."""
+    return json_patch(resource, document, [{"op": "replace", "path": pointer, "value": value}])

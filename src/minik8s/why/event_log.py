@@ -1,12 +1,15 @@
 """Finds the Kubernetes events about an object, the newest first."""
 
+import re
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects
+from minik8s.why.cluster_objects import ClusterObjects, label
 from minik8s.why.diagnosis import Section
+from minik8s.why.program_output import OUTPUT_EVENTS, without_secrets
 
 Document = dict[str, Any]
 _SHOWN_MAX = 5
+_SECONDS_END = len("2000-01-01T00:00:00")
 
 
 def events_of(document: Document, objects: ClusterObjects) -> list[Document]:
@@ -29,9 +32,23 @@ def last_seen(event: Document) -> str:
     return series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime") or ""
 
 
-def messages(document: Document, objects: ClusterObjects, *reasons: str) -> list[str]:
-    """Returns the messages of an object's events with these reasons, the last one first."""
-    return [event.get("message") or "" for event in events_of(document, objects) if event.get("reason") in reasons]
+def messages(
+    document: Document, objects: ClusterObjects, *reasons: str, container: str = "", since: str = ""
+) -> list[str]:
+    """Returns the messages of an object's events with these reasons, the last one first.
+
+    `container` leaves out the events of other containers, and `since` those that were last seen before this time.
+    """
+    return [
+        _message(event, document, objects)
+        for event in events_of(document, objects)
+        if event.get("reason") in reasons
+        and last_seen(event)[:_SECONDS_END] >= since[:_SECONDS_END]
+        and (
+            not container
+            or (event["involvedObject"].get("fieldPath") or f"{{{container}}}").endswith(f"{{{container}}}")
+        )
+    ]
 
 
 def last_events(document: Document, objects: ClusterObjects) -> Section:
@@ -39,5 +56,14 @@ def last_events(document: Document, objects: ClusterObjects) -> Section:
     rows = []
     for event in events_of(document, objects)[:_SHOWN_MAX]:
         count = (event.get("series") or {}).get("count") or event.get("count") or 1
-        rows.append((last_seen(event), str(count), event.get("reason") or "", event.get("message") or ""))
-    return Section("Last events", ("LAST SEEN", "COUNT", "REASON", "MESSAGE"), tuple(rows))
+        rows.append((last_seen(event), str(count), event.get("reason") or "", _message(event, document, objects)))
+    return Section(f"Last events of {label(document)}", ("LAST SEEN", "COUNT", "REASON", "MESSAGE"), tuple(rows))
+
+
+def _message(event: Document, document: Document, objects: ClusterObjects) -> str:
+    message = event.get("message") or ""
+    if document["kind"] != "Pod" or event.get("reason") not in OUTPUT_EVENTS:
+        return message
+    shown = without_secrets(message, document, objects)
+    probe = re.match(r"\w+ probe \w+: ", message)
+    return probe[0] + shown if probe and shown != message else shown

@@ -5,7 +5,7 @@ from typing import Any
 
 from minik8s.why.cluster_objects import ClusterObjects, similar
 from minik8s.why.diagnosis import Diagnosis
-from minik8s.why.pod_template import PodTemplate, template_of
+from minik8s.why.pod_template import template_of
 from minik8s.why.previous_revision import undo
 from minik8s.why.spec_edits import APPEND, Edit
 
@@ -23,27 +23,23 @@ def diagnose_image(pod: Document, status: Document, reason: str, message: str, o
     if reason == "ErrImageNeverPull":
         edit = Edit((field, status["name"], "imagePullPolicy"), "IfNotPresent")
         why = f"the image {image} is not on the node, and imagePullPolicy Never forbids pulling it"
-        return Diagnosis(why, template.change([edit], pod))
+        return Diagnosis(why, template.change([edit], pod), assumption="a registry has the image")
     if reason == "InvalidImageName":
         name = re.sub(r"\s+|:$", "", image).lower()
-        return Diagnosis(f"{image!r} is not a valid image name", template.change([Edit(path, name)], pod))
+        fix = template.change([Edit(path, name)], pod) if name != image else None
+        return Diagnosis(f"{image!r} is not a valid image name", fix, assumption=f"you mean {name}")
     why = f"the image {image} cannot be pulled"
     if detail := _short(message):
         why += f": {detail}"
     if _DENIED.search(message) and (secret := _unused_secret(pod, objects)):
         edit = Edit(("imagePullSecrets",), {"name": secret}, APPEND)
-        return Diagnosis(f"{why}. The pod does not use the Secret {secret}", template.change([edit], pod))
-    if meant := similar(image, _known_images(objects) - {image}):
-        return Diagnosis(why, template.change([Edit(path, meant)], pod))
-    if command := undo(template, objects):
-        return Diagnosis(why, command)
-    return _without_tag(pod, template, path, image, why)
-
-
-def _without_tag(pod: Document, template: PodTemplate, path: tuple[str, ...], image: str, why: str) -> Diagnosis:
-    repository, colon, tag = image.rpartition(":")
-    if colon and "/" not in tag and "@" not in image:
-        return Diagnosis(why, template.change([Edit(path, repository)], pod), "This selects the tag latest.")
+        why += f". The pod does not use the Secret {secret}"
+        return Diagnosis(why, template.change([edit], pod), assumption="this Secret is for the image's registry")
+    known = _known_images(objects)
+    if meant := similar(image, known):
+        return Diagnosis(why, template.change([Edit(path, meant)], pod), assumption=f"you mean {meant}")
+    if image not in known and (command := undo(template, objects, pod=pod)):
+        return Diagnosis(why, command, "This returns to the previous revision, whose pods are ready.")
     return Diagnosis(why, advice=f"Check that the image {image} exists, and that nodes can reach its registry.")
 
 

@@ -4,32 +4,72 @@ from collections.abc import Iterator
 from typing import Any
 
 from minik8s.why.cluster_objects import ClusterObjects, label, names, similar
-from minik8s.why.diagnosis import Diagnosis, healthy, json_patch
-from minik8s.why.event_log import last_events
+from minik8s.why.diagnosis import Diagnosis, healthy, json_patch, unknown
 from minik8s.why.services import diagnose_service
 
 Document = dict[str, Any]
 CLASSES = "ingressclasses.networking.k8s.io"
+_INGRESSES = "ingresses.networking.k8s.io"
 _CLASS = "kubernetes.io/ingress.class"
 _IS_DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 
 
 def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why requests to an Ingress fail."""
-    diagnosis = (
-        _diagnose_class(ingress, objects) or _diagnose_backends(ingress, objects) or _diagnose_tls(ingress, objects)
-    )
-    return (diagnosis or healthy(f"{label(ingress)} has a class, and all its backends have endpoints")).with_details(
-        last_events(ingress, objects)
-    )
+    subject = label(ingress)
+    for check in (_diagnose_class, _diagnose_backends, _diagnose_tls, _diagnose_duplicate):
+        if diagnosis := check(ingress, objects):
+            return diagnosis
+    checked = ["its address"]
+    for name in dict.fromkeys(backend["name"] for _, backend in _backends(ingress)):
+        if service := objects.get("services", name, ingress["metadata"]["namespace"]):
+            if not (diagnosis := diagnose_service(service, objects)).is_healthy:
+                return diagnosis.about(subject)
+            checked.append(f"the Service {name}")
+    if not _has_address(ingress):
+        return unknown(f"{subject} has no address", "Check whether the controller of its class is running.")
+    return healthy(f"{subject} has an address", *checked)
+
+
+def _has_address(ingress: Document) -> bool:
+    return bool(((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress"))
+
+
+def _class_of(ingress: Document) -> str:
+    return ingress["spec"].get("ingressClassName") or (ingress["metadata"].get("annotations") or {}).get(_CLASS) or ""
+
+
+def _diagnose_duplicate(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if another Ingress of the class sends the same requests to another backend."""
+    namespace, own = ingress["metadata"]["namespace"], _paths(ingress)
+    for other in objects.all(_INGRESSES, "" if objects.is_readable(_INGRESSES) else namespace):
+        if _class_of(other) != _class_of(ingress):
+            continue
+        for (host, path, path_type), backend in _paths(other).items():
+            if own.get((host, path, path_type), backend) != backend:
+                why = f"{label(ingress)}: the {label(other)} has the same host and path, {host}{path}"
+                return Diagnosis(why, advice="Most controllers serve only the older one. Change or delete one of them.")
+    return None
+
+
+def _paths(ingress: Document) -> dict[tuple[str, str, str], tuple[str, Document]]:
+    """Returns namespace and backend by host, path and type of path. Canaries share their paths on purpose."""
+    metadata = ingress["metadata"]
+    if any(key.endswith("/canary") for key in metadata.get("annotations") or ()):
+        return {}
+    return {
+        (rule.get("host") or "*", path.get("path") or "/", path["pathType"]): (metadata["namespace"], path["backend"])
+        for rule in ingress["spec"].get("rules") or ()
+        for path in (rule.get("http") or {}).get("paths") or ()
+    }
 
 
 def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if no controller serves the Ingress."""
     subject, classes = label(ingress), objects.all(CLASSES)
-    if ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress"):
-        return None  # A controller has given it an address.
-    name = ingress["spec"].get("ingressClassName") or (ingress["metadata"].get("annotations") or {}).get(_CLASS)
+    if _has_address(ingress):
+        return None
+    name = _class_of(ingress)
     if not objects.is_readable(CLASSES) or (name and name in names(classes)):
         return None
     if not name and any(
@@ -37,21 +77,28 @@ def _diagnose_class(ingress: Document, objects: ClusterObjects) -> Diagnosis | N
     ):
         return None
     why = f"there is no IngressClass {name}" if name else "it names no class, and there is no default IngressClass"
-    if not classes:
-        return Diagnosis(f"{subject} is served by no controller: {why}", advice="Install an ingress controller.")
-    meant = similar(name or "", names(classes)) or names(classes)[0]
-    patch = [{"op": "add", "path": "/spec/ingressClassName", "value": meant}]
-    return Diagnosis(f"{subject} is served by no controller: {why}", json_patch("ingress", ingress, patch))
+    why, meant = f"{subject} has no address: {why}", similar(name, names(classes))
+    if not meant and len(classes) != 1:
+        return Diagnosis(why, advice="Install an ingress controller, or name a class that exists.")
+    chosen = meant or names(classes)[0]
+    patch: list[Document] = [{"op": "add", "path": "/spec/ingressClassName", "value": chosen}]
+    if _CLASS in (ingress["metadata"].get("annotations") or {}):
+        patch.append({"op": "remove", "path": f"/metadata/annotations/{_CLASS.replace('/', '~1')}"})
+    fix = json_patch("ingress", ingress, patch)
+    return (
+        Diagnosis(f"{why}, but {meant}", fix) if meant else Diagnosis(why, fix, assumption=f"{chosen} should serve it")
+    )
 
 
 def _diagnose_backends(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     subject, namespace = label(ingress), ingress["metadata"]["namespace"]
     for place, backend in _backends(ingress):
         service_name = backend["name"]
+        if (backend.get("port") or {}).get("name") == "use-annotation":
+            continue  # It names an action of the controller, and no Service.
         if objects.lacks("services", service_name, namespace):
             why = f"{subject} answers with an error: there is no Service {namespace}/{service_name}"
-            services = objects.all("services", namespace)
-            meant = similar(service_name, names(services)) or (names(services)[0] if len(services) == 1 else "")
+            meant = similar(service_name, names(objects.all("services", namespace)))
             if not meant:
                 return Diagnosis(why, advice=f"Create the Service {service_name}, or change the backend.")
             patch = [{"op": "replace", "path": f"{place}/name", "value": meant}]
@@ -65,9 +112,9 @@ def _diagnose_backends(ingress: Document, objects: ClusterObjects) -> Diagnosis 
         if ports and given not in known:
             why = f"{subject} answers with an error: the Service {service_name} has no port {given}"
             right = {"op": "replace", "path": f"{place}/port", "value": {"number": ports[0]["port"]}}
-            return Diagnosis(f"{why}, but {ports[0]['port']}", json_patch("ingress", ingress, [right]))
-        if not (diagnosis := diagnose_service(service, objects)).is_healthy:
-            return diagnosis.about(f"{subject} answers with an error")
+            fix = json_patch("ingress", ingress, [right]) if len(ports) == 1 else None
+            why += f", but {', '.join(str(each['port']) for each in ports)}"
+            return Diagnosis(why, fix, "" if fix else "Name one of its ports.")
     return None
 
 

@@ -24,6 +24,7 @@ from minik8s.why.spec_edits import APPEND, REMOVE, Edit
 Document = dict[str, Any]
 _MEBIBYTE = 1024 * 1024
 _OF_NODES = "node.kubernetes.io/"  # Taints that describe the state of a node.
+_ANY_NODE = "the pod may run on other nodes"
 _RESERVED = ("kubernetes.io", "k8s.io")
 
 
@@ -35,6 +36,7 @@ class Remedy(msgspec.Struct, frozen=True):
     node: Document | None = None  # the Node after `command`
     command: ShellCommand | None = None
     is_fewer_pods: bool = False  # the workload has more pods than fit
+    assumption: str = ""  # of the Diagnosis
 
 
 class Obstacle(msgspec.Struct, frozen=True):
@@ -64,12 +66,19 @@ def _tolerate(obstacle: Obstacle) -> Remedy | None:
     ]
     if any(taint["key"].startswith(_OF_NODES) for taint in unwelcome):
         return None  # The node has a problem, which no change of the pod solves.
-    edits = []
-    for taint in unwelcome:
-        match = {"operator": "Equal", "value": taint["value"]} if taint.get("value") else {"operator": "Exists"}
-        edits.append(Edit(("tolerations",), {"key": taint["key"], "effect": taint["effect"]} | match, APPEND))
+    edits = map(toleration_for, unwelcome)
     shown = ", ".join(map(taint_text, unwelcome))
-    return Remedy(f"has the taint {shown}, which the pod does not tolerate", tuple(edits))
+    return Remedy(
+        f"has the taint {shown}, which the pod does not tolerate",
+        tuple(edits),
+        assumption="the pod may run on such nodes",
+    )
+
+
+def toleration_for(taint: Document) -> Edit:
+    """Returns the change of a pod's spec that tolerates a taint."""
+    match = {"operator": "Equal", "value": taint["value"]} if taint.get("value") else {"operator": "Exists"}
+    return Edit(("tolerations",), {"key": taint["key"], "effect": taint["effect"]} | match, APPEND)
 
 
 def taint_text(taint: Document) -> str:
@@ -100,12 +109,12 @@ def _match_labels(obstacle: Obstacle) -> Remedy:
             node = copy.deepcopy(obstacle.node)
             node["metadata"]["labels"] = labels | {key: value}
             command = kubectl("label", "node", node["metadata"]["name"], f"{key}={value}")
-            return Remedy(reason, node=node, command=command)
-        meant = similar(value, filter(None, values))
-        edit = Edit(("nodeSelector", key), meant) if meant else Edit(("nodeSelector", key), action=REMOVE)
-        return Remedy(reason, (edit,))
+            return Remedy(reason, node=node, command=command, assumption="the label is true for this node")
+        if value not in values and (meant := similar(value, filter(None, values))):
+            return Remedy(f"{reason}, but nodes have {meant}", (Edit(("nodeSelector", key), meant),))
+        return Remedy(reason, (Edit(("nodeSelector", key), action=REMOVE),), assumption=_ANY_NODE)
     path = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
-    return Remedy("does not match the pod's required node affinity", (Edit(path, action=REMOVE),))
+    return Remedy("does not match the pod's required node affinity", (Edit(path, action=REMOVE),), assumption=_ANY_NODE)
 
 
 def _is_reserved(key: str) -> bool:
@@ -124,7 +133,9 @@ def _release_ports(obstacle: Obstacle) -> Remedy | None:
     if obstacle.pod["spec"].get("hostNetwork"):
         return None
     shown = ", ".join(map(str, ports))
-    return Remedy(f"has another pod that uses the host port {shown}", tuple(edits))
+    return Remedy(
+        f"has another pod that uses the host port {shown}", tuple(edits), assumption="no client needs the host port"
+    )
 
 
 def _request_less(obstacle: Obstacle) -> Remedy | None:
@@ -148,7 +159,10 @@ def _request_less(obstacle: Obstacle) -> Remedy | None:
         if least <= 0:
             return Remedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
         edits.append(Edit(("containers", container["name"], "resources", "requests", name), amount(name, least)))
-    return Remedy(f"has {' and '.join(scarce)}", tuple(edits), is_fewer_pods=not edits)
+    reason = f"has {' and '.join(scarce)}"
+    if not edits:
+        return Remedy(reason, is_fewer_pods=True)
+    return Remedy(reason, tuple(edits), assumption="what is left is enough, and other pods do not need it")
 
 
 def _without(name: str, pod: Document) -> list[Edit]:
@@ -180,7 +194,7 @@ def _avoid_less(obstacle: Obstacle) -> Remedy:
     required = "requiredDuringSchedulingIgnoredDuringExecution"
     if "pod affinity rules" in obstacle.reasons[0]:
         edit = Edit(("affinity", "podAffinity", required), action=REMOVE)
-        return Remedy("has no pod that the pod's required pod affinity selects", (edit,))
+        return Remedy("has no pod that the pod's required pod affinity selects", (edit,), assumption=_ANY_NODE)
     own = (affinity.get("podAntiAffinity") or {}).get(required)
     reason = "has a pod that the anti-affinity excludes" if own else "has a pod whose anti-affinity excludes this pod"
     return Remedy(reason, is_fewer_pods=True)
@@ -193,7 +207,9 @@ def _spread_less(obstacle: Obstacle) -> Remedy:
         for at, constraint in enumerate(constraints)
         if constraint.get("whenUnsatisfiable") == "DoNotSchedule"
     )
-    return Remedy("would break the pod's topologySpreadConstraints", edits)
+    return Remedy(
+        "would break the pod's topologySpreadConstraints", edits, assumption="the pods may be spread unevenly"
+    )
 
 
 _REMEDIES: Mapping[str, Callable[[Obstacle], Remedy | None]] = {

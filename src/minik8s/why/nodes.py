@@ -29,6 +29,11 @@ def diagnose_node(node: Document, objects: ClusterObjects) -> Diagnosis:
         if condition(node, type_).get("status") == "True":
             why = f"node {name} has too little {resource}, and accepts no further pods"
             return Diagnosis(why, advice=f"Free {resource} on the machine {name}.")
+    if (network := condition(node, "NetworkUnavailable")).get("status") == "True":
+        why = f"node {name} has no pod network: {network.get('message')}"
+        return Diagnosis(why, advice="Check the network plugin.")
     if (node.get("spec") or {}).get("unschedulable"):
         return Diagnosis(f"node {name} is cordoned, and accepts no further pods", kubectl("uncordon", name))
-    return healthy(f"node {name} is ready")
+    taints = [taint["key"] for taint in node["spec"].get("taints") or () if taint["effect"] != "PreferNoSchedule"]
+    only = f", but only for pods that tolerate the taint {', '.join(taints)}" if taints else ""
+    return healthy(f"node {name} is ready{only}", "its conditions", "that it is not cordoned")

@@ -59,7 +59,8 @@ class _Binding(msgspec.Struct, frozen=True):
 def diagnose_permission(action: UserAction, review: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why an action is not allowed. `review` is the status of the server's SubjectAccessReview."""
     if review.get("allowed"):
-        return healthy(f"{action.user} may {action.text()}: {review.get('reason') or 'it is allowed'}")
+        state = f"{action.user} may {action.text()}: {review.get('reason') or 'it is allowed'}"
+        return healthy(state, "the authorization by the API server")
     why = f"{action.user} may not {action.text()}"
     if review.get("denied"):
         return Diagnosis(

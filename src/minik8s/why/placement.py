@@ -26,12 +26,13 @@ from minik8s.control.scheduler.plugins.volumebinding import Storage
 from minik8s.control.scheduler.pod_info import PodInfo, pod_info
 from minik8s.control.scheduler.profile import Profile, profiles_of
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot, snapshot_of
-from minik8s.why.claims import diagnose_claim, diagnose_missing_claim
-from minik8s.why.cluster_objects import ClusterObjects, condition, label, owned_by, typed
-from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, healthy, kubectl
+from minik8s.why.claims import diagnose_claims_of
+from minik8s.why.cluster_objects import ClusterObjects, condition, is_active, label, owned_by, typed
+from minik8s.why.diagnosis import Diagnosis, Section, ShellCommand, kubectl, unknown
 from minik8s.why.node_remedies import Obstacle, Remedy, remedy
 from minik8s.why.nodes import diagnose_node
 from minik8s.why.pod_template import PodTemplate, template_of
+from minik8s.why.previous_revision import replicasets_of
 from minik8s.why.spec_edits import Edit, operations
 
 Document = dict[str, Any]
@@ -39,6 +40,7 @@ T = TypeVar("T")
 
 _CHANGES_MAX = 4
 _TRIED_MAX = 10
+_SEE_NODES = "See the reason for each node below."
 _DEVICES = ("resourceclaims.resource.k8s.io", "resourceslices.resource.k8s.io", "deviceclasses.resource.k8s.io")
 _STORAGE = {
     "persistentvolumeclaims": PersistentVolumeClaim,
@@ -71,6 +73,14 @@ class Scheduling(msgspec.Struct, frozen=True):
         finally:
             self.snapshot.set_node(typed(self.nodes[name], Node))
 
+    def fits_without(self, pod: Document, other: Document) -> bool:
+        """Whether a node accepts the pod once another pod has left."""
+        self.snapshot.delete_pod(other["metadata"]["uid"])
+        try:
+            return any(not result.plugin for result in self.results(pod))
+        finally:
+            self.snapshot.set_pod(typed(other, Pod))
+
     def _results(self, pod: Pod, nodes: Sequence[NodeInfo] | None = None) -> list[NodeResult]:
         return node_results(
             pod,
@@ -101,12 +111,16 @@ def diagnose_unscheduled(pod: Document, objects: ClusterObjects) -> Diagnosis:
         metadata = pod["metadata"]
         words = ("patch", "pod", metadata["name"], "--type=json", "-p", patch)
         fix = kubectl(*words, namespace=metadata["namespace"])
-        return Diagnosis(f"{subject} is pending: its scheduling gate {names} has not been removed", fix)
+        why = f"{subject} is pending: its scheduling gate {names} has not been removed"
+        return Diagnosis(why, fix, assumption="the pod need not wait for the controller of the gate")
     template = template_of(pod, objects)
-    if spec.get("schedulerName", DEFAULT_NAME) != DEFAULT_NAME and not scheduled:
+    if (scheduler := spec.get("schedulerName", DEFAULT_NAME)) != DEFAULT_NAME:
+        if scheduled:
+            why = f"{subject} is pending: {scheduled.get('message')}"
+            return Diagnosis(why, advice=f"The scheduler {scheduler} reports this. Its rules are not known here.")
+        why = f"{subject} is pending: the scheduler {scheduler} has not tried it"
         edit = Edit(("schedulerName",), DEFAULT_NAME)
-        why = f"{subject} is pending: no scheduler with the name {spec['schedulerName']} is running"
-        return Diagnosis(why, template.change([edit], pod))
+        return Diagnosis(why, template.change([edit], pod), assumption="the cluster has no such scheduler")
     needed = {"nodes and pods": ("nodes", "pods")} | ({"devices": _DEVICES} if spec.get("resourceClaims") else {})
     for name, resources in needed.items():
         if not all(map(objects.is_readable, resources)):
@@ -133,16 +147,18 @@ def _diagnose(
                 f"{subject} is pending: {scheduled.get('message')}", advice="The scheduler tries it again."
             )
         if not scheduled:
-            why = f"{subject} is pending: the scheduler has not tried it, though it fits on {results[0].node}"
-            return Diagnosis(why, advice="Check whether the scheduler is running.")
-        return healthy(f"{subject} fits on {results[0].node}, and the scheduler will try it again soon")
+            state = f"{subject} is pending: the scheduler has not tried it, though it fits on {results[0].node}"
+            return unknown(state, "Check whether the scheduler is running.")
+        return unknown(f"{subject} is pending, though the default plugins accept it on {results[0].node}")
     if nominated := (pod.get("status") or {}).get("nominatedNodeName"):
-        return healthy(f"{subject} waits until the pods that it replaces have left the node {nominated}")
-    if volume := _volume_problem(pod, objects):
+        return unknown(f"{subject} waits until the pods that it replaces have left the node {nominated}")
+    if volume := diagnose_claims_of(pod, objects):
         return volume.about(f"{subject} is pending")
     if template_name := _missing_claim_template(pod, objects):
         why = f"{subject} is pending: the ResourceClaimTemplate {template_name} does not exist"
         return Diagnosis(why, advice="Create it. The pod then gets its ResourceClaim.")
+    if rollout := _diagnose_rollout(pod, template, scheduling, results, objects):
+        return rollout.about(f"{subject} is pending")
     # A pod of a DaemonSet is meant for one node.
     results = [result for result in results if result.reasons != nodeaffinity.NOT_NAMED] or results
     plans = {}
@@ -157,10 +173,49 @@ def _diagnose(
     alike = sum(tuple(other.reasons) == tuple(result.reasons) for other in results)
     scope = f"node {name}" if len(results) == 1 else f"node {name} ({alike} of {len(results)} nodes are alike)"
     reasons = " and ".join(dict.fromkeys(each.reason for each in plan.remedies))
+    if others := _counted([other for other in results if tuple(other.reasons) != tuple(result.reasons)]):
+        reasons += f"; of the others, {others}"
     fix = _fix(pod, template, plan, objects)
-    return Diagnosis(
-        f"{subject} is pending: {scope} {reasons}", fix, "" if fix else "Add a node, or remove other pods."
+    assumptions = ("fewer pods are enough" if each.is_fewer_pods else each.assumption for each in plan.remedies)
+    assumption = ", and ".join(dict.fromkeys(filter(None, assumptions)))
+    return Diagnosis(f"{subject} is pending: {scope} {reasons}", fix, "" if fix else _SEE_NODES, assumption=assumption)
+
+
+def _diagnose_rollout(
+    pod: Document, template: PodTemplate, scheduling: Scheduling, results: Sequence[NodeResult], objects: ClusterObjects
+) -> Diagnosis | None:
+    """Returns the answer if a new pod of a Deployment needs the place of an old one, which waits for the new one."""
+    deployment = template.owner
+    if template.kind != "Deployment" or not _keeps_all_pods(deployment):
+        return None
+    newest, *earlier = replicasets_of(deployment, objects) or [deployment]
+    old = [other for owner in earlier for other in owned_by(owner, objects.all("pods")) if is_active(other)]
+    old = [other for other in old if other["spec"].get("nodeName")]
+    if not owned_by(newest, [pod]) or not any(scheduling.fits_without(pod, other) for other in old[:_TRIED_MAX]):
+        return None
+    why = (
+        f"it only fits when an old pod has left ({_counted(results)}), "
+        "but its strategy removes no old pod before a new one is ready"
     )
+    patch = '{"spec":{"strategy":{"rollingUpdate":{"maxUnavailable":1}}}}'
+    fix = kubectl(
+        "patch", "deployment", deployment["metadata"]["name"], "-p", patch, namespace=pod["metadata"]["namespace"]
+    )
+    return Diagnosis(why, fix, "One pod is then missing during each rollout.")
+
+
+def _keeps_all_pods(deployment: Document) -> bool:
+    """Whether the maxUnavailable of a rolling update is 0. As upstream, a percentage is rounded down."""
+    given = ((deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}).get("maxUnavailable")
+    if isinstance(given, str):
+        return bool(int(given.removesuffix("%")) * deployment["spec"]["replicas"] < 100)
+    return bool(given == 0)
+
+
+def _counted(results: Sequence[NodeResult]) -> str:
+    """Formats the reasons against nodes as the scheduler does: `2 Insufficient cpu, 1 Too many pods`."""
+    counts = Counter(reason for result in results for reason in result.reasons)
+    return ", ".join(f"{count} {reason}" for reason, count in counts.most_common())
 
 
 def _samples(results: Sequence[NodeResult]) -> list[NodeResult]:
@@ -196,7 +251,7 @@ def _plan(pod: Document, scheduling: Scheduling, result: NodeResult) -> _Plan | 
 def _fix(pod: Document, template: PodTemplate, plan: _Plan, objects: ClusterObjects) -> ShellCommand | None:
     if any(step.is_fewer_pods for step in plan.remedies):
         count = _scheduled_pods(template, objects)
-        return template.scale(count) if count else None
+        return template.scale(count) if 0 < count < template.owner["spec"].get("replicas", 0) else None
     whole = None
     if edits := [edit for step in plan.remedies for edit in step.edits]:
         whole = template.change(edits, pod)
@@ -212,21 +267,7 @@ def _scheduled_pods(template: PodTemplate, objects: ClusterObjects) -> int:
     namespace = template.owner["metadata"].get("namespace", "")
     owners = [template.owner, *owned_by(template.owner, objects.all("replicasets.apps", namespace))]
     pods = objects.all("pods", namespace)
-    return sum(bool(pod["spec"].get("nodeName")) for owner in owners for pod in owned_by(owner, pods))
-
-
-def _volume_problem(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
-    """Returns what is wrong with the claims of a pod."""
-    namespace = pod["metadata"]["namespace"]
-    for volume in pod["spec"].get("volumes") or ():
-        if not (source := volume.get("persistentVolumeClaim")):
-            continue
-        if objects.lacks("persistentvolumeclaims", source["claimName"], namespace):
-            return diagnose_missing_claim(pod, volume["name"], source["claimName"], objects)
-        claim = objects.get("persistentvolumeclaims", source["claimName"], namespace)
-        if claim and not (diagnosis := diagnose_claim(claim, objects)).is_healthy:
-            return diagnosis
-    return None
+    return sum(is_active(pod) and "nodeName" in pod["spec"] for owner in owners for pod in owned_by(owner, pods))
 
 
 def _missing_claim_template(pod: Document, objects: ClusterObjects) -> str:
@@ -241,14 +282,12 @@ def _missing_claim_template(pod: Document, objects: ClusterObjects) -> str:
 def _hopeless(
     subject: str, scheduling: Scheduling, results: Sequence[NodeResult], objects: ClusterObjects
 ) -> Diagnosis:
-    """Returns the answer if no change of the pod helps: mostly, the nodes themselves have a problem."""
-    for result in results:
-        diagnosis = diagnose_node(scheduling.nodes[result.node], objects)
-        if not diagnosis.is_healthy:
-            return diagnosis.about(f"{subject} is pending")
-    counts = Counter(reason for result in results for reason in result.reasons)
-    shown = ", ".join(f"{count} {reason}" for reason, count in counts.most_common())
-    advice = "Add a node."
+    """Returns the answer if no change of the pod is known to help."""
+    nodes = (diagnose_node(scheduling.nodes[result.node], objects) for result in results)
+    first = next(nodes)
+    if first.is_problem and not first.fix and all(other.is_problem for other in nodes):
+        return first.about(f"{subject} is pending")
+    shown, advice = _counted(results), _SEE_NODES
     if any(result.plugin == dynamicresources.NAME for result in results):
         advice = "See the pod's ResourceClaims, and the devices in ResourceSlices."
     return Diagnosis(f"{subject} is pending: 0/{len(results)} nodes are available: {shown}", advice=advice)

@@ -88,8 +88,8 @@ class PodTemplate(msgspec.Struct, frozen=True):
 
         The paths of `edits` begin in the pods' spec. Returns None if this template lacks the fields.
         """
-        if self.kind in ("Pod", "Job") and controller_of(self.owner):
-            return None  # An operator owns it, and would not know its replacement.
+        if controller_of(self.owner):
+            return None  # An operator owns it, and would undo the change.
         patch = operations(self.owner, [edit.below((*self.path, "spec")) for edit in edits])
         if not patch:
             return None
@@ -102,6 +102,10 @@ class PodTemplate(msgspec.Struct, frozen=True):
             job = controller_of(pod)
             return command.then(kubectl("delete", "job", job["name"], namespace=_namespace(pod))) if job else command
         return command.then(kubectl("delete", "pod", pod["metadata"]["name"], namespace=_namespace(pod)))
+
+    def has(self, field: str, container: str) -> bool:
+        """Whether a container is in the template, unlike those that a webhook adds to its pods."""
+        return any(each["name"] == container for each in self.spec.get(field) or ())
 
     def scale(self, replicas: int) -> ShellCommand | None:
         """Returns the command that changes the number of pods; None for workloads without one."""
@@ -144,7 +148,8 @@ def _manifest(document: Document) -> Document:
             for name in _UID_LABELS:
                 labels.pop(name, None)
     if document["kind"] == "Pod":
-        spec.pop("nodeName", None)
+        if "f:nodeName" not in json.dumps(document["metadata"].get("managedFields")):  # The scheduler has set it.
+            spec.pop("nodeName", None)
         tolerations = spec.get("tolerations") or ()
         spec["tolerations"] = [each for each in tolerations if each.get("key") not in _ADDED_TOLERATIONS] or None
     for each in (spec, (spec.get("template") or {}).get("spec") or {}):

@@ -3,16 +3,18 @@
 import re
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, condition, label
+from minik8s.why.claims import diagnose_claims_of
+from minik8s.why.cluster_objects import ClusterObjects, condition, controller_of, is_true, label
+from minik8s.why.conditions import condition_table
 from minik8s.why.containers import diagnose_containers
 from minik8s.why.deletion import diagnose_deletion
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl
+from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
 from minik8s.why.event_log import last_events, messages
 from minik8s.why.nodes import diagnose_node
 from minik8s.why.placement import diagnose_unscheduled
 from minik8s.why.pod_template import template_of
 from minik8s.why.references import diagnose_references
-from minik8s.why.spec_edits import Edit
+from minik8s.why.spec_edits import APPEND, REMOVE, Edit
 
 Document = dict[str, Any]
 _USED = re.compile(r"Container (\S+) was using (\w+), request is")
@@ -21,7 +23,9 @@ _USED = re.compile(r"Container (\S+) was using (\w+), request is")
 def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a pod does not run as it should."""
     diagnosis = _diagnose(pod, objects)
-    return diagnosis.with_details(_containers(pod), last_events(pod, objects))
+    if diagnosis.is_problem and (outdated := _diagnose_revision(pod, diagnosis, objects)):
+        diagnosis = outdated
+    return diagnosis.with_details(_containers(pod), condition_table(pod), last_events(pod, objects))
 
 
 def _diagnose(pod: Document, objects: ClusterObjects) -> Diagnosis:
@@ -30,23 +34,66 @@ def _diagnose(pod: Document, objects: ClusterObjects) -> Diagnosis:
     if pod["metadata"].get("deletionTimestamp"):
         return diagnose_deletion(pod, objects)
     if phase == "Succeeded":
-        return healthy(f"{subject} has completed")
+        return healthy(f"{subject} has completed", "its phase")
     if phase == "Failed" and status.get("reason"):
         return _diagnose_eviction(pod, objects)
     if not pod["spec"].get("nodeName"):
         return diagnose_unscheduled(pod, objects)
     if troubled := diagnose_containers(pod, objects):
         return troubled.about(f"{subject} {_state(pod)}")
-    if condition(pod, "Ready").get("status") == "True":
-        return healthy(f"{subject} is running and ready")
-    return _diagnose_start(pod, objects)
+    if not is_true(pod, "Ready"):
+        return _diagnose_remaining(pod, objects) or _diagnose_start(pod, objects)
+    for resize in (condition(pod, "PodResizePending"), condition(pod, "PodResizeInProgress")):
+        if resize.get("status") == "True" and resize.get("reason"):
+            why = f"{subject} is not resized ({resize['reason']}): {resize.get('message')}"
+            return Diagnosis(why, advice="Request less, or make room on its node.")
+    return healthy(f"{subject} is running and ready", "its conditions", "the states of its containers")
+
+
+def _diagnose_revision(pod: Document, problem: Diagnosis, objects: ClusterObjects) -> Diagnosis | None:
+    """A StatefulSet does not replace a pod that is not ready, even if its template has been corrected."""
+    metadata = pod["metadata"]
+    if (
+        (controller_of(pod) or {}).get("kind") != "StatefulSet"
+        or is_true(pod, "Ready")
+        or "deletionTimestamp" in metadata
+    ):
+        return None
+    owner = template_of(pod, objects).owner
+    revision = (owner.get("status") or {}).get("updateRevision")
+    partition = ((owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}).get("partition")
+    if partition or revision in (None, metadata["labels"].get("controller-revision-hash")):
+        return None
+    why = f"{label(pod)} has an earlier revision, and its StatefulSet replaces no pod that is not ready"
+    return Diagnosis(why, kubectl("delete", "pod", metadata["name"], namespace=metadata["namespace"]), problem.cause)
+
+
+def _diagnose_remaining(pod: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """A pod completes when all its containers have, so a proxy beside the program keeps it running."""
+    statuses = (pod.get("status") or {}).get("containerStatuses") or ()
+    completed = [each["name"] for each in statuses if each["state"].get("terminated")]
+    running = [each["name"] for each in statuses if each["state"].get("running")]
+    if not (completed and running):
+        return None
+    why = f"{label(pod)} does not complete: container {completed[0]} has completed, but {running[0]} is still running"
+    template, edits = template_of(pod, objects), []
+    for container in template.spec["containers"]:
+        if container["name"] in running:
+            sidecar = container | {"restartPolicy": "Always"}
+            edits += [
+                Edit(("initContainers",), sidecar, APPEND),
+                Edit(("containers", container["name"]), action=REMOVE),
+            ]
+    fix = template.change(edits, pod) if all(template.has("containers", name) for name in running) else None
+    advice = "A sidecar, which is an init container with the restartPolicy Always, ends with the other containers."
+    return Diagnosis(why, fix, advice, assumption=f"{' and '.join(running)} is a sidecar, and the pod may run again")
 
 
 def _state(pod: Document) -> str:
     status = pod.get("status") or {}
     if status.get("phase") == "Failed":
         return "has failed"
-    if condition(pod, "Ready").get("status") == "True":
+    if is_true(pod, "Ready"):
         return "is ready, but has restarted"
     if status.get("phase") == "Pending":
         return "does not start"
@@ -58,22 +105,25 @@ def _diagnose_start(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """The pod has a node, and no container has a problem: something that the pod needs is missing."""
     subject, name = label(pod), pod["spec"]["nodeName"]
     node = objects.get("nodes", name)
-    if node and not (diagnosis := diagnose_node(node, objects)).is_healthy and "not ready" in diagnosis.cause:
-        return diagnosis.about(f"{subject} is not ready")
+    if node and not is_true(node, "Ready"):
+        return diagnose_node(node, objects).about(f"{subject} is not ready")
     if objects.is_readable("nodes") and objects.lacks("nodes", name):
         words = ("delete", "pod", pod["metadata"]["name"], "--force")
         fix = kubectl(*words, namespace=pod["metadata"]["namespace"])
-        return Diagnosis(f"{subject} does not start: there is no node {name}", fix)
-    if missing := diagnose_references(pod, objects):
+        why = f"{subject} does not start: there is no node {name}"
+        return Diagnosis(why, fix, assumption="the node will not return, and the pod's template does not name it")
+    is_pending = (pod.get("status") or {}).get("phase") == "Pending"
+    if is_pending and (missing := diagnose_references(pod, objects) or diagnose_claims_of(pod, objects)):
         return missing.about(f"{subject} does not start")
-    if failures := messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"):
+    failures = messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+    if failures and is_pending and not is_true(pod, "PodReadyToStartContainers"):
         why = f"{subject} does not start: {failures[0]}"
         return Diagnosis(why, advice="Remove the cause that the message names; the kubelet tries again.")
     for gate in pod["spec"].get("readinessGates") or ():
-        if condition(pod, gate["conditionType"]).get("status") != "True":
-            why = f"{subject} is not ready: nothing has set the condition {gate['conditionType']} of its readinessGates"
+        if not is_true(pod, gate["conditionType"]):
+            why = f"{subject} is not ready: the condition {gate['conditionType']} of its readinessGates is not True"
             return Diagnosis(why, advice="Check the controller that sets this condition.")
-    return healthy(f"{subject} is starting")
+    return unknown(f"{subject} is not ready")
 
 
 def _diagnose_eviction(pod: Document, objects: ClusterObjects) -> Diagnosis:
@@ -87,10 +137,10 @@ def _diagnose_eviction(pod: Document, objects: ClusterObjects) -> Diagnosis:
         edit = Edit(("containers", used[1], "resources", "requests", resource[1]), used[2])
         template = template_of(pod, objects)
         if template.kind != "Pod" and (fix := template.change([edit])):
-            return Diagnosis(why, fix)
+            return Diagnosis(why, fix, assumption="its program needs that much")
     words = ("delete", "pod", pod["metadata"]["name"])
-    advice = "Its workload has replaced it." if template_of(pod, objects).kind != "Pod" else "Then create it again."
-    return Diagnosis(why, kubectl(*words, namespace=pod["metadata"]["namespace"]), advice)
+    fix = kubectl(*words, namespace=pod["metadata"]["namespace"])
+    return Diagnosis(why, fix, "A pod that has failed does not start again.", assumption="you no longer need its log")
 
 
 def _containers(pod: Document) -> Section:

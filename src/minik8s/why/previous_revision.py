@@ -20,15 +20,19 @@ def _revision(replicaset: Document) -> int:
     return int((replicaset["metadata"].get("annotations") or {}).get(_REVISION) or 0)
 
 
-def undo(template: PodTemplate, objects: ClusterObjects, *, is_ready: bool = True) -> ShellCommand | None:
+def undo(
+    template: PodTemplate, objects: ClusterObjects, *, is_ready: bool = True, pod: Document | None = None
+) -> ShellCommand | None:
     """Returns the command that undoes the last change of a Deployment; None if there is no earlier revision.
 
-    `is_ready`: only if the earlier revision still has ready pods.
+    `is_ready`: only if the earlier revision still has ready pods. `pod`: only if this pod has the last revision.
     """
     if template.kind != "Deployment":
         return None
-    earlier = replicasets_of(template.owner, objects)[1:2]
-    if not earlier or (is_ready and not (earlier[0].get("status") or {}).get("readyReplicas")):
+    replicasets = replicasets_of(template.owner, objects)
+    if len(replicasets) < 2 or (pod and not owned_by(replicasets[0], [pod])):
+        return None
+    if is_ready and not (replicasets[1].get("status") or {}).get("readyReplicas"):
         return None
     metadata = template.owner["metadata"]
     return kubectl("rollout", "undo", f"deployment/{metadata['name']}", namespace=metadata["namespace"])

@@ -11,9 +11,9 @@ FIELDS = {"Liveness": "livenessProbe", "Readiness": "readinessProbe", "Startup":
 
 
 def probe_edits(container: Document, field: str, message: str) -> tuple[str, list[Edit]]:
-    """Returns what is wrong with a probe, and the changes that mend it. Paths begin in the container.
+    """Returns an assumption about the program, and the changes of a failing probe that help if it is true.
 
-    Returns "" and no changes if the probe seems right, so that the program itself has to be checked.
+    Paths begin in the container. Returns "" and no changes if the message points to no mistake in the probe.
     """
     probe = container.get(field) or {}
     handler = next((name for name in _HANDLERS if probe.get(name)), "")
@@ -22,24 +22,23 @@ def probe_edits(container: Document, field: str, message: str) -> tuple[str, lis
         edits = [Edit((field, "timeoutSeconds"), 10 * timeout)]
         if (probe.get("periodSeconds") or 10) < 10 * timeout:
             edits.append(Edit((field, "periodSeconds"), 10 * timeout))
-        return f"the program takes longer to answer than the timeout of {timeout} s", edits
+        return f"the program only needs more than {timeout} s to answer", edits
     if not handler:
         return "", []
     port, ports = probe[handler].get("port"), container.get("ports") or []
     known = {each.get("name") for each in ports} | {each["containerPort"] for each in ports}
-    if ports and port not in known:
+    if ports and port not in known and (isinstance(port, str) or "refused" in message):
         right = ports[0]["containerPort"]
-        return f"it uses the port {port}, but the container listens on {right}", [Edit((field, handler, "port"), right)]
+        return f"the program listens on the declared port {right}", [Edit((field, handler, "port"), right)]
     if "HTTP response to HTTPS client" in message:
-        return "it uses HTTPS, but the program answers with HTTP", [Edit((field, "httpGet", "scheme"), "HTTP")]
+        return "the program should answer without TLS", [Edit((field, "httpGet", "scheme"), "HTTP")]
     if "malformed HTTP response" in message or "HTTP request to an HTTPS server" in message:
-        return "it uses HTTP, but the program answers with HTTPS", [Edit((field, "httpGet", "scheme"), "HTTPS")]
-    if match := re.search(r"statuscode: (4\d\d)", message):
+        return "the program should answer with TLS", [Edit((field, "httpGet", "scheme"), "HTTPS")]
+    if handler == "httpGet" and re.search(r"statuscode: 4\d\d", message):
         path = probe["httpGet"].get("path") or "/"
         edits = [Edit((field, "httpGet"), action=REMOVE), Edit((field, "tcpSocket"), {"port": port}, SET)]
-        return f"the program answers {match[1]} to the path {path}", edits
+        return f"an open port is enough as a check, instead of the path {path}", edits
     if "refused" in message and field == "livenessProbe" and not container.get("startupProbe"):
         startup = {handler: probe[handler], "periodSeconds": 5, "failureThreshold": 60}
-        why = f"nothing listens on the port {port} yet when it begins"
-        return why, [Edit(("startupProbe",), startup)]
+        return "the program only needs more time to start", [Edit(("startupProbe",), startup)]
     return "", []

@@ -6,14 +6,17 @@ from typing import Any
 from minik8s.why.autoscalers import diagnose_autoscaler
 from minik8s.why.budgets import diagnose_budget
 from minik8s.why.claims import diagnose_claim
-from minik8s.why.cluster_objects import ClusterObjects, label
+from minik8s.why.cluster_objects import ClusterObjects, NotReadable, label
+from minik8s.why.conditions import GOOD, condition_table, conditions_of, failure, is_outdated
 from minik8s.why.deletion import diagnose_deletion
-from minik8s.why.diagnosis import Diagnosis, Section, healthy
+from minik8s.why.diagnosis import Diagnosis, healthy, unknown
 from minik8s.why.event_log import last_events
+from minik8s.why.gateways import GATEWAYS, ROUTES, diagnose_gateway, diagnose_route
 from minik8s.why.ingresses import diagnose_ingress
 from minik8s.why.nodes import diagnose_node
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.services import diagnose_service
+from minik8s.why.volumes import diagnose_volume
 from minik8s.why.workloads import diagnose_cronjob, diagnose_workload
 
 Document = dict[str, Any]
@@ -24,6 +27,7 @@ QUESTIONS: Mapping[str, Question] = {
     "services": diagnose_service,
     "nodes": diagnose_node,
     "persistentvolumeclaims": diagnose_claim,
+    "persistentvolumes": diagnose_volume,
     "replicationcontrollers": diagnose_workload,
     "deployments.apps": diagnose_workload,
     "replicasets.apps": diagnose_workload,
@@ -34,32 +38,36 @@ QUESTIONS: Mapping[str, Question] = {
     "horizontalpodautoscalers.autoscaling": diagnose_autoscaler,
     "ingresses.networking.k8s.io": diagnose_ingress,
     "poddisruptionbudgets.policy": diagnose_budget,
+    GATEWAYS: diagnose_gateway,
+    **dict.fromkeys(ROUTES, diagnose_route),
 }
 """Resource → the question about its objects."""
 
 
 def diagnose(resource: str, document: Document, objects: ClusterObjects) -> Diagnosis:
-    """Returns what is wrong with an object. An object that is being deleted answers why it still exists."""
-    if document["metadata"].get("deletionTimestamp"):
-        return diagnose_deletion(document, objects, resource)
-    return QUESTIONS.get(resource, diagnose_conditions)(document, objects)
+    """Returns what is wrong with an object, its conditions and its events.
+
+    An object that is being deleted answers why it still exists.
+    """
+    try:
+        if document["metadata"].get("deletionTimestamp"):
+            diagnosis = diagnose_deletion(document, objects, resource)
+        else:
+            diagnosis = QUESTIONS.get(resource, diagnose_conditions)(document, objects)
+    except NotReadable as error:
+        diagnosis = unknown(f"{label(document)} was not checked: the list of {error} cannot be read")
+    return diagnosis.with_details(condition_table(document), last_events(document, objects))
 
 
 def diagnose_conditions(document: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns what the conditions of any other object say, as custom resources have them."""
-    conditions = (document.get("status") or {}).get("conditions") or ()
-    shown = tuple(
-        (
-            str(condition.get("type")),
-            str(condition.get("status")),
-            str(condition.get("message") or condition.get("reason") or ""),
-        )
-        for condition in conditions
-        if isinstance(condition, dict)
-    )
-    details = Section("Conditions", ("CONDITION", "STATUS", "MESSAGE"), shown), last_events(document, objects)
-    for type_, status, message in shown:
-        if type_ in ("Ready", "Available", "Synced", "Reconciled", "Succeeded") and status == "False":
-            why = f"{label(document)} is not {type_.lower()}: {message or 'its controller gives no reason'}"
-            return Diagnosis(why, advice="Check the controller of this object.").with_details(*details)
-    return healthy(f"{label(document)} reports no problem").with_details(*details)
+    subject, status = label(document), document.get("status")
+    if failed := failure(status):
+        return Diagnosis(f"{subject}: {failed}", advice="Check the controller of this object.")
+    if is_outdated(status, document):
+        return unknown(f"{subject} has the status of an earlier spec", "Check whether its controller is running.")
+    good = [each for each in conditions_of(status) if each.get("type") in GOOD]
+    if good and all(str(each.get("status")) == "True" for each in good):
+        types = " and ".join(each["type"] for each in good)
+        return healthy(f"{subject} is {types}", f"what its controller reports as {types}")
+    return unknown(f"{subject} has no condition that says whether it works, and there is no check for this kind")

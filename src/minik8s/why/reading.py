@@ -3,15 +3,21 @@
 If a diagnosis needs further objects, they are read, and the diagnosis is repeated with them.
 """
 
+import base64
+import re
+import secrets
 from collections.abc import Callable
 from typing import Any
 
+import msgspec
+
+from minik8s.api.redaction import Redactor
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, StatusFailure, Unreachable
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.resource_arguments import pages
 from minik8s.why.cluster_objects import LOGS, ClusterObjects, Key, NotRead
-from minik8s.why.diagnosis import Diagnosis
+from minik8s.why.diagnosis import Diagnosis, Section
 from minik8s.why.permissions import UserAction, diagnose_permission
 from minik8s.why.questions import diagnose
 
@@ -20,6 +26,7 @@ Known = dict[Key, list[Document] | None]
 """The objects that have been read."""
 
 _LOG_LINES = 5
+_SALT_BYTES = 16
 _REVIEWS = "/apis/authorization.k8s.io/v1"
 
 
@@ -30,7 +37,45 @@ def why_object(kubectl: CommandContext, kind: str, name: str, known: Known | Non
     namespace = kubectl.namespace if resource.is_namespaced else ""
     document = _with_kind(resource, kubectl.rest.get(resource.path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
-    return answer(kubectl, lambda objects: diagnose(resource.full_name, document, objects), known)
+    diagnosis = answer(kubectl, lambda objects: diagnose(resource.full_name, document, objects), known)
+    return _redacted(diagnosis, _redactor(kubectl, name, known))
+
+
+def _redactor(kubectl: CommandContext, name: str, known: Known) -> Redactor:
+    """Returns a redactor for the Secrets in the namespaces from which objects were read.
+
+    It leaves out values that are words of `name`, which the user has typed: the name of a database, for example.
+    """
+    words = {base64.b64encode(word.encode()).decode() for word in (name, *re.split(r"[-.]", name))}
+    redactor = Redactor(secrets.token_bytes(_SALT_BYTES))
+    for namespace in {namespace for _, namespace, _ in known if namespace}:
+        key = ("secrets", namespace, "")
+        known[key] = known[key] if key in known else _read(kubectl, key)
+    for (resource, _, _), documents in known.items():
+        for secret in documents or () if resource == "secrets" else ():
+            data = {field: value for field, value in (secret.get("data") or {}).items() if value not in words}
+            redactor.add([secret | {"data": data}])
+    return redactor
+
+
+def _redacted(diagnosis: Diagnosis, redactor: Redactor) -> Diagnosis:
+    """Returns an answer without the values of Secrets, and without a command that contains one."""
+    fix, advice = diagnosis.fix, diagnosis.advice
+    if fix and any(redactor.text(word) != word for words in (*fix.runs, [fix.stdin]) for word in words):
+        fix, advice = None, "The command that helps is not shown: it contains a value of a Secret."
+    details = tuple(
+        Section(redactor.text(each.title), each.header, tuple(tuple(map(redactor.text, row)) for row in each.rows))
+        for each in diagnosis.details
+    )
+    return msgspec.structs.replace(
+        diagnosis,
+        cause=redactor.text(diagnosis.cause),
+        fix=fix,
+        advice=redactor.text(advice),
+        assumption=redactor.text(diagnosis.assumption),
+        checked=tuple(map(redactor.text, diagnosis.checked)),
+        details=details,
+    )
 
 
 def why_denied(

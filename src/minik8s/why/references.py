@@ -75,7 +75,9 @@ def diagnose_references(pod: Document, objects: ClusterObjects) -> Diagnosis | N
             if meant := similar(reference.name, names(objects.all(reference.resource, namespace))):
                 edits = [Edit(each.name_path, meant) for each in references if _is_same(each, reference)]
                 return Diagnosis(f"{why}, but {meant}", template_of(pod, objects).change(edits, pod))
-            return Diagnosis(why, _created(reference, references, namespace), "Replace the empty values by real ones.")
+            return Diagnosis(
+                why, _created(reference, references, namespace), assumption="the program needs no values from it"
+            )
         document = objects.get(reference.resource, reference.name, namespace)
         if document is None or not reference.key:
             continue
@@ -90,7 +92,7 @@ def diagnose_references(pod: Document, objects: ClusterObjects) -> Diagnosis | N
             {"data" if kind == "ConfigMap" else "stringData": {reference.key: ""}}, separators=(",", ":")
         )
         words = ("patch", kind.lower(), reference.name, "-p", change)
-        return Diagnosis(why, kubectl(*words, namespace=namespace), "Replace the empty value by a real reference.")
+        return Diagnosis(why, kubectl(*words, namespace=namespace), assumption="the value may be empty")
     return None
 
 

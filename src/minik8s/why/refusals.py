@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from minik8s.api import quantity
-from minik8s.why.cluster_objects import ClusterObjects
-from minik8s.why.diagnosis import Diagnosis, kubectl
+from minik8s.why.cluster_objects import ClusterObjects, names, similar
+from minik8s.why.diagnosis import Diagnosis, kubectl, unknown
 from minik8s.why.pod_template import PodTemplate
 from minik8s.why.spec_edits import Edit
 
@@ -43,15 +43,29 @@ def diagnose_refusal(refusal: Refusal) -> Diagnosis:
 
 
 def _exceeded_quota(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
-    name, requested, used = match[1], _amounts(match[2]), _amounts(match[3])
-    hard = {}
-    for resource, more in requested.items():
-        form = quantity.form_of(more)
-        total = quantity.parse(used.get(resource, "0")) + refusal.missing * quantity.parse(more)
-        hard[resource] = quantity.render(total, form)
-    why = f"the ResourceQuota {refusal.namespace}/{name} is used up: {match[3]} of {match[4]}"
+    """Only what a pod requests is taken from the message: its usage and limits can be outdated."""
+    name, subject = match[1], f"the ResourceQuota {refusal.namespace}/{match[1]}"
+    quota = refusal.objects.get("resourcequotas", name, refusal.namespace)
+    if quota is None and not refusal.objects.lacks("resourcequotas", name, refusal.namespace):
+        return Diagnosis(f"its pods were refused: {match[0]}", advice=f"You may not read {subject}.")
+    limits = ((quota or {}).get("spec") or {}).get("hard") or {}
+    usage = ((quota or {}).get("status") or {}).get("used") or {}
+    hard, shown = {}, []
+    for resource, more in _amounts(match[2]).items():
+        used = usage.get(resource, "0")
+        total = quantity.parse(used) + refusal.missing * quantity.parse(more)
+        if resource in limits and total > quantity.parse(limits[resource]):
+            hard[resource] = quantity.render(total, quantity.form_of(more))
+            shown.append(f"{resource}={used} of {limits[resource]}")
+    if not hard:
+        return _resolved(f"{subject} was used up")
     patch = json.dumps({"spec": {"hard": hard}}, separators=(",", ":"))
-    return Diagnosis(why, kubectl("patch", "resourcequota", name, "-p", patch, namespace=refusal.namespace))
+    fix = kubectl("patch", "resourcequota", name, "-p", patch, namespace=refusal.namespace)
+    return Diagnosis(f"{subject} is used up: {', '.join(shown)}", fix)
+
+
+def _resolved(reason: str) -> Diagnosis:
+    return unknown(f"its pods were refused because {reason}, but that has changed", "Its controller tries it again.")
 
 
 def _amounts(text: str) -> dict[str, str]:
@@ -68,11 +82,12 @@ def _missing_resources(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
             for name in fields.split(","):
                 field, _, resource = name.rpartition(".")
                 amount = DEFAULT_REQUESTS.get(resource, "1")
-                edits.append(Edit(("containers", container, "resources", field or "requests", resource), amount))
+                place = "containers" if refusal.template.has("containers", container) else "initContainers"
+                edits.append(Edit((place, container, "resources", field or "requests", resource), amount))
     why = (
         f"the ResourceQuota {refusal.namespace}/{match[1]} requires resources that its pods do not specify: {match[2]}"
     )
-    return Diagnosis(why, refusal.template.change(edits))
+    return Diagnosis(why, refusal.template.change(edits), assumption="these amounts are right for its programs")
 
 
 def _webhook_down(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
@@ -92,7 +107,7 @@ def _webhook_down(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
                         "-p",
                         text,
                     )
-                    return Diagnosis(why, kubectl(*words), "Until its server responds, it then checks nothing.")
+                    return Diagnosis(why, kubectl(*words), assumption="requests may pass unchecked while it is down")
     return Diagnosis(why, advice="Start the webhook's server again, or delete its configuration.")
 
 
@@ -102,7 +117,12 @@ def _webhook_denies(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
 
 
 def _no_account(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
+    if refusal.objects.get("serviceaccounts", match[1], refusal.namespace):
+        return _resolved(f"there was no ServiceAccount {match[1]}")
     why = f"there is no ServiceAccount {refusal.namespace}/{match[1]}"
+    if meant := similar(match[1], names(refusal.objects.all("serviceaccounts", refusal.namespace))):
+        edits = [Edit((field,), meant) for field in ("serviceAccountName", "serviceAccount")]
+        return Diagnosis(f"{why}, but {meant}", refusal.template.change(edits))
     return Diagnosis(why, kubectl("create", "serviceaccount", match[1], namespace=refusal.namespace))
 
 
@@ -111,8 +131,9 @@ def _insecure(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
     parts = re.findall(r"([^,(]+) \(", match[2])
     level = "baseline" if match[1] == "restricted" and all(map(_RESTRICTED.search, parts)) else "privileged"
     why = f"its pods violate the Pod Security Standard {match[1]} of the namespace: {match[2].strip()}"
+    advice = "Or change the securityContext of its pods."
     words = ("label", "namespace", refusal.namespace, f"pod-security.kubernetes.io/enforce={level}", "--overwrite")
-    return Diagnosis(why, kubectl(*words), "This accepts less secure pods. Or change the securityContext of its pods.")
+    return Diagnosis(why, kubectl(*words), advice, assumption="the namespace may have less secure pods")
 
 
 def _beyond_range(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
@@ -128,12 +149,23 @@ def _beyond_range(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
             if field == "limits" and requests and quantity.parse(requests) > quantity.parse(bound):
                 edits.append(Edit(("containers", container["name"], "resources", "requests", resource), bound))
     why = f"a LimitRange of the namespace refuses its pods: {match[0]}"
-    return Diagnosis(why, refusal.template.change(edits), "Change the LimitRange, or the resources of the containers.")
+    advice = "Change the LimitRange, or the resources of the containers."
+    return Diagnosis(why, refusal.template.change(edits), advice, assumption=f"{bound} is right for its programs")
 
 
 def _no_priority(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
-    words = ("create", "priorityclass", match[1], "--value=0")
-    return Diagnosis(f"there is no PriorityClass {match[1]}", kubectl(*words))
+    if refusal.objects.get("priorityclasses.scheduling.k8s.io", match[1]):
+        return _resolved(f"there was no PriorityClass {match[1]}")
+    fix = kubectl("create", "priorityclass", match[1], "--value=0")
+    return Diagnosis(f"there is no PriorityClass {match[1]}", fix, assumption="its pods need no special priority")
+
+
+def _no_runtime_class(refusal: Refusal, match: re.Match[str]) -> Diagnosis:
+    classes = names(refusal.objects.all("runtimeclasses.node.k8s.io"))
+    if match[1] in classes:
+        return _resolved(f"there was no RuntimeClass {match[1]}")
+    advice = f"Create it, or name another one: {', '.join(classes)}" if classes else "Create it."
+    return Diagnosis(f"there is no RuntimeClass {match[1]}", advice=advice)
 
 
 _PATTERNS: Sequence[tuple[str, Callable[[Refusal, re.Match[str]], Diagnosis]]] = (
@@ -145,4 +177,5 @@ _PATTERNS: Sequence[tuple[str, Callable[[Refusal, re.Match[str]], Diagnosis]]] =
     (r'violates PodSecurity "(\w+):[^"]*": (.+)', _insecure),
     (r"(maximum|minimum) (\S+) usage per Container is (\S+), but (limit|request) is \S+", _beyond_range),
     (r"no PriorityClass with name (\S+) was found", _no_priority),
+    (r'RuntimeClass "([^"]+)" not found', _no_runtime_class),
 )

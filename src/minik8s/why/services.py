@@ -1,137 +1,174 @@
 """Finds out why a Service has no endpoints, or does not respond. Pure."""
 
+import re
+from collections.abc import Sequence
 from typing import Any
 
-from minik8s.why.cluster_objects import ClusterObjects, condition, label, names
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, json_patch, kubectl
-from minik8s.why.pod_template import template_of
+from minik8s.api.selectors import label_selector_matches
+from minik8s.why.cluster_objects import ClusterObjects, is_active, is_true, label, names, similar
+from minik8s.why.diagnosis import Diagnosis, Section, healthy, json_patch, replace_field, unknown
 from minik8s.why.pods import diagnose_pod
+from minik8s.why.service_ports import diagnose_ports
+from minik8s.why.workloads import diagnose_workload
 
 Document = dict[str, Any]
 _WORKLOADS = ("deployments.apps", "statefulsets.apps", "daemonsets.apps")
-_OF_CONTROLLERS = ("pod-template-hash", "controller-revision-hash", "pod-template-generation")
+_POLICIES = "networkpolicies.networking.k8s.io"
+_SHOWN_MAX = 20
 
 
 def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
-    """Returns why a Service has no endpoints."""
-    subject, spec = label(service), service["spec"]
-    namespace = service["metadata"]["namespace"]
+    """Returns why connections to a Service fail."""
+    spec = service["spec"]
     if spec.get("type") == "ExternalName":
-        return healthy(f"{subject} is an alias of {spec.get('externalName')}, and has no endpoints")
-    selector = spec.get("selector")
-    if not selector:
+        return _diagnose_alias(service)
+    if not spec.get("selector"):
         return _diagnose_without_selector(service, objects)
-    pods = [pod for pod in objects.all("pods", namespace) if _matches(selector, pod)]
-    rows = tuple((pod["metadata"]["name"], condition(pod, "Ready").get("status") or "False") for pod in pods)
-    details = Section("Selected pods", ("POD", "READY"), rows[:20])
-    if not pods:
-        return _diagnose_selector(service, objects)
-    ready = [pod for pod in pods if condition(pod, "Ready").get("status") == "True"]
-    if not ready and not spec.get("publishNotReadyAddresses"):
-        diagnosis = diagnose_pod(pods[0], objects)
-        return diagnosis.about(f"{subject} has no ready endpoints").with_details(details)
-    if misled := _diagnose_ports(service, (ready or pods)[0]):
-        return misled.with_details(details)
-    if spec.get("type") == "LoadBalancer" and not ((service.get("status") or {}).get("loadBalancer") or {}).get(
-        "ingress"
-    ):
-        why = (
-            f"{subject} has {len(ready)} endpoints, but no external address: no controller for load balancers responds"
-        )
-        return Diagnosis(why, json_patch("service", service, [_replace("/spec/type", "NodePort")]))
-    return healthy(f"{subject} has {len(ready)} ready endpoints").with_details(details)
+    pods = list(filter(is_active, objects.required("pods", service["metadata"]["namespace"])))
+    selected = [pod for pod in pods if _matches(spec["selector"], pod)]
+    if not selected:
+        return _diagnose_selector(service, pods, objects)
+    rows = tuple((pod["metadata"]["name"], str(is_true(pod, "Ready"))) for pod in selected[:_SHOWN_MAX])
+    return _diagnose_pods(service, selected, objects).with_details(Section("Selected pods", ("POD", "READY"), rows))
+
+
+def _diagnose_pods(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
+    subject, spec = label(service), service["spec"]
+    ready = [pod for pod in pods if is_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
+    others = [diagnose_pod(pod, objects) for pod in [pod for pod in pods if pod not in ready][:_SHOWN_MAX]]
+    other = min(others, key=lambda diagnosis: not diagnosis.is_problem, default=None)
+    if other and not ready:
+        return (unknown(other.cause) if other.is_healthy else other).about(f"{subject} has no ready endpoints")
+    checks = (diagnose_ports, _diagnose_policies, _diagnose_local, _diagnose_address)
+    found = [diagnosis for check in checks if (diagnosis := check(service, ready, objects))]
+    if other and other.is_problem:
+        found.append(other.about(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
+    if found:
+        return min(found, key=lambda diagnosis: not diagnosis.is_problem)
+    if not _ready_slices(service, objects):
+        return unknown(f"{subject} has {len(ready)} ready pods, but no EndpointSlice with a ready endpoint")
+    checked = ["its pods", "its EndpointSlices", "the ports that the pods declare"]
+    checked += ["NetworkPolicies for its pods"] if objects.is_readable(_POLICIES, _namespace(service)) else []
+    return healthy(f"{subject} has {len(ready)} ready endpoints", *checked)
+
+
+def _diagnose_alias(service: Document) -> Diagnosis:
+    subject, name = label(service), service["spec"].get("externalName") or ""
+    if re.fullmatch(r"[\d.]+", name):
+        why = f"{subject} is not resolved: its externalName {name} is an IP address, but DNS takes it for a name"
+        return Diagnosis(why, advice="Use a Service without a selector, and an EndpointSlice with this address.")
+    return unknown(f"{subject} is an alias of {name}", f"Check that pods can resolve and reach {name}.")
+
+
+def _diagnose_policies(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if NetworkPolicies restrict the connections to a pod. The client is not known."""
+    policies = [
+        each for each in objects.all(_POLICIES, _namespace(service)) if "Ingress" in each["spec"]["policyTypes"]
+    ]
+    for pod in pods:
+        labels = pod["metadata"].get("labels")
+        own = [each for each in policies if label_selector_matches(each["spec"].get("podSelector") or {}, labels)]
+        rules = [rule for each in own for rule in each["spec"].get("ingress") or ()]
+        if not own or not all(any(rule.values()) for rule in rules):
+            continue  # An empty rule admits everything.
+        state = f"{label(service)}: the NetworkPolicy {', '.join(names(own))} admits"
+        if rules:
+            return unknown(f"{state} only some connections to its pods", "Compare the rules with your client.")
+        why = f"{state} no connection to its pod {pod['metadata']['name']}"
+        return Diagnosis(why, advice="Add a NetworkPolicy that admits the clients.")
+    return None
+
+
+def _diagnose_local(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+    """With the traffic policy Local, a node without an endpoint drops connections. Load balancers avoid such nodes."""
+    spec = service["spec"]
+    for field in ("internalTrafficPolicy", *(["externalTrafficPolicy"] if spec.get("type") == "NodePort" else [])):
+        if spec.get(field) != "Local":
+            continue
+        if nodes := set(names(objects.required("nodes"))) - {pod["spec"].get("nodeName") for pod in pods}:
+            why = (
+                f"{label(service)} drops connections: its {field} is Local, and node {min(nodes)} has no ready endpoint"
+            )
+            fix = replace_field("service", service, f"/spec/{field}", "Cluster")
+            return Diagnosis(why, fix, assumption="clients use such nodes")
+    return None
+
+
+def _diagnose_address(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+    addresses = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress")
+    if service["spec"].get("type") != "LoadBalancer" or addresses:
+        return None
+    why = f"{label(service)} has {len(pods)} endpoints, but no controller has given it an external address"
+    fix = replace_field("service", service, "/spec/type", "NodePort")
+    return Diagnosis(why, fix, assumption="the cluster has no load balancers")
+
+
+def _diagnose_without_selector(service: Document, objects: ClusterObjects) -> Diagnosis:
+    subject, name = label(service), service["metadata"]["name"]
+    if slices := _ready_slices(service, objects):
+        offered = {port.get("name") or "" for each in slices for port in each.get("ports") or ()}
+        for port in service["spec"].get("ports") or ():
+            if (port.get("name") or "") not in offered:
+                why = f"{subject} has no endpoints for port {port['port']}: no EndpointSlice has a port of its name"
+                return Diagnosis(why, advice="Give the ports the same names in the Service and its EndpointSlices.")
+        return healthy(f"{subject} has the endpoints of the EndpointSlice {names(slices)[0]}", "its EndpointSlices")
+    why = f"{subject} has no endpoints: it has no selector, and no EndpointSlice with a ready endpoint"
+    for workload in _workloads(service, objects):
+        if workload["metadata"]["name"] == name and (labels := workload["spec"]["selector"].get("matchLabels")):
+            fix = json_patch("service", service, [{"op": "add", "path": "/spec/selector", "value": labels}])
+            return Diagnosis(why, fix, assumption=f"it is meant for {label(workload)}")
+    return Diagnosis(why, advice="Give it a selector, or create an EndpointSlice.")
+
+
+def _diagnose_selector(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
+    """No pod matches the selector: finds a workload without pods, or a typing error."""
+    subject, selector = f"{label(service)} has no endpoints", service["spec"]["selector"]
+    workloads = _workloads(service, objects)
+    for workload in workloads:
+        if _matches(selector, workload["spec"]["template"]):
+            diagnosis = diagnose_workload(workload, objects)
+            return (unknown(diagnosis.cause) if diagnosis.is_healthy else diagnosis).about(subject)
+    shown = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
+    why = f"{subject}: no pod has the labels {shown} of its selector"
+    corrected = _corrected(selector, pods)
+    if len(corrected) == len(selector) and any(_matches(corrected, pod) for pod in pods):
+        return Diagnosis(why, replace_field("service", service, "/spec/selector", corrected))
+    for workload in workloads:
+        own = workload["spec"]["selector"].get("matchLabels")
+        if own and workload["metadata"]["name"] == service["metadata"]["name"]:
+            fix = replace_field("service", service, "/spec/selector", own)
+            return Diagnosis(why, fix, assumption=f"it is meant for {label(workload)}")
+    return Diagnosis(why, advice=f"Compare: kubectl get pods -n {_namespace(service)} --show-labels")
+
+
+def _corrected(selector: Document, pods: Sequence[Document]) -> Document:
+    """Returns a selector with the spelling of the pods' labels; "" stands for a key or value without a similar one."""
+    labels = {pair for pod in pods for pair in (pod["metadata"].get("labels") or {}).items()}
+    keys, corrected = {key for key, _ in labels}, {}
+    for given, value in selector.items():
+        key = given if given in keys else similar(given, keys)
+        values = {each for other, each in labels if other == key}
+        corrected[key] = value if value in values else similar(value, values)
+    return corrected
+
+
+def _ready_slices(service: Document, objects: ClusterObjects) -> list[Document]:
+    """Returns the EndpointSlices of a Service that have a ready endpoint."""
+    return [
+        each
+        for each in objects.required("endpointslices.discovery.k8s.io", _namespace(service))
+        if (each["metadata"].get("labels") or {}).get("kubernetes.io/service-name") == service["metadata"]["name"]
+        and any((end.get("conditions") or {}).get("ready") is not False for end in each.get("endpoints") or ())
+    ]
+
+
+def _workloads(service: Document, objects: ClusterObjects) -> list[Document]:
+    return [workload for resource in _WORKLOADS for workload in objects.all(resource, _namespace(service))]
 
 
 def _matches(selector: Document, pod: Document) -> bool:
     return selector.items() <= (pod["metadata"].get("labels") or {}).items()
 
 
-def _replace(path: str, value: Any) -> Document:
-    return {"op": "replace", "path": path, "value": value}
-
-
-def _diagnose_without_selector(service: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, name, namespace = label(service), service["metadata"]["name"], service["metadata"]["namespace"]
-    slices = [
-        endpoints
-        for endpoints in objects.all("endpointslices.discovery.k8s.io", namespace)
-        if (endpoints["metadata"].get("labels") or {}).get("kubernetes.io/service-name") == name
-        and endpoints.get("endpoints")
-    ]
-    if slices:
-        return healthy(f"{subject} has the endpoints of the EndpointSlice {names(slices)[0]}")
-    why = f"{subject} has no endpoints: it has no selector, and there is no EndpointSlice for it"
-    for resource in _WORKLOADS:
-        for workload in objects.all(resource, namespace):
-            if workload["metadata"]["name"] == name:
-                labels = workload["spec"]["selector"].get("matchLabels") or {}
-                change = {"op": "add", "path": "/spec/selector", "value": labels}
-                return Diagnosis(why, json_patch("service", service, [change]))
-    return Diagnosis(why, advice="Give it a selector, or create an EndpointSlice.")
-
-
-def _diagnose_selector(service: Document, objects: ClusterObjects) -> Diagnosis:
-    """No pod matches the selector: finds a workload that was scaled to 0, or the pods that were probably meant."""
-    subject, selector, namespace = label(service), service["spec"]["selector"], service["metadata"]["namespace"]
-    shown = ",".join(f"{key}={value}" for key, value in sorted(selector.items()))
-    why = f"{subject} has no endpoints: no pod has the labels {shown} of its selector"
-    for resource in _WORKLOADS:
-        for workload in objects.all(resource, namespace):
-            template = workload["spec"]["template"]
-            if _matches(selector, template) and workload["spec"].get("replicas") == 0:
-                name = workload["metadata"]["name"]
-                words = ("scale", workload["kind"].lower(), name, "--replicas=1")
-                fix = kubectl(*words, namespace=namespace)
-                return Diagnosis(f"{subject} has no endpoints: {label(workload)} is scaled to 0", fix)
-    candidates = [pod for pod in objects.all("pods", namespace) if pod["metadata"].get("labels")]
-    if not candidates:
-        return Diagnosis(f"{why}: the namespace {namespace} has no pods", advice="Create the pods in this namespace.")
-    best = max(candidates, key=lambda pod: _likeness(service, pod))
-    if not _likeness(service, best):
-        return Diagnosis(why, advice=f"Compare: kubectl get pods -n {namespace} --show-labels")
-    labels = best["metadata"]["labels"]
-    right = {key: labels[key] for key in selector if key in labels}
-    if not right or _is_too_general(right, selector):
-        owner = template_of(best, objects).owner
-        own = (owner["spec"].get("selector") or {}).get("matchLabels") if owner["kind"] != "Pod" else None
-        right = own or {key: value for key, value in labels.items() if key not in _OF_CONTROLLERS}
-    return Diagnosis(why, json_patch("service", service, [_replace("/spec/selector", right)]))
-
-
-def _is_too_general(right: Document, selector: Document) -> bool:
-    """Whether only labels remain that were right already: the wrong one has to get another key."""
-    return right.items() <= selector.items()
-
-
-def _likeness(service: Document, pod: Document) -> float:
-    """Returns how probably a Service is meant for a pod, by common labels, keys and names."""
-    selector, labels = service["spec"]["selector"], pod["metadata"]["labels"]
-    wanted = {*selector.values(), service["metadata"]["name"]}
-    return (
-        2 * len(selector.items() & labels.items())
-        + len(wanted & set(labels.values()))
-        + 0.5 * len(selector.keys() & labels.keys())
-    )
-
-
-def _diagnose_ports(service: Document, pod: Document) -> Diagnosis | None:
-    """Returns the answer if a port of the Service leads to no port of the pod."""
-    subject = label(service)
-    ports = [port for container in pod["spec"]["containers"] for port in container.get("ports") or ()]
-    for at, port in enumerate(service["spec"].get("ports") or ()):
-        target = port.get("targetPort") or port["port"]
-        protocol = port.get("protocol") or "TCP"
-        known = [each for each in ports if (each.get("protocol") or "TCP") == protocol]
-        if target in {each["containerPort"] for each in known} | {each.get("name") for each in known}:
-            continue
-        if not known and not isinstance(target, str):
-            continue  # The pod declares no ports, which is optional.
-        why = f"{subject} does not answer on port {port['port']}: its pods have no port {target}"
-        if not known:
-            patch = [_replace(f"/spec/ports/{at}/targetPort", port["port"])]
-            return Diagnosis(why, json_patch("service", service, patch))
-        right = next((each for each in known if each["containerPort"] == port["port"]), known[0])
-        why += f", but {right['containerPort']}"
-        patch = [{"op": "add", "path": f"/spec/ports/{at}/targetPort", "value": right["containerPort"]}]
-        return Diagnosis(why, json_patch("service", service, patch))
-    return None
+def _namespace(service: Document) -> str:
+    return str(service["metadata"]["namespace"])

@@ -3,10 +3,23 @@
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api import node_selectors
+from minik8s.api.core_v1 import Node, PodSpec, Taint
 from minik8s.api.selectors import label_selector_matches
-from minik8s.why.cluster_objects import ClusterObjects, condition, label, owned_by
-from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl
-from minik8s.why.event_log import last_events, messages
+from minik8s.api.taints import tolerates
+from minik8s.why.cluster_objects import (
+    ClusterObjects,
+    condition,
+    is_active,
+    is_observed,
+    is_true,
+    label,
+    owned_by,
+    typed,
+)
+from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
+from minik8s.why.event_log import events_of, last_events, last_seen, messages
+from minik8s.why.node_remedies import taint_text, toleration_for
 from minik8s.why.pod_template import PodTemplate, template_of
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.previous_revision import replicasets_of
@@ -26,49 +39,95 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
 
 
 def _diagnose(workload: Document, objects: ClusterObjects) -> Diagnosis:
-    subject, spec, status = label(workload), workload["spec"], workload.get("status") or {}
-    metadata, kind = workload["metadata"], workload["kind"]
+    subject, spec, metadata, kind = label(workload), workload["spec"], workload["metadata"], workload["kind"]
+    if kind == "Job":
+        return _diagnose_job(workload, objects)
     if spec.get("paused"):
         words = ("rollout", "resume", f"{kind.lower()}/{metadata['name']}")
         return Diagnosis(f"{subject} does not roll out: it is paused", kubectl(*words, namespace=metadata["namespace"]))
-    if kind == "Job" and (finished := _diagnose_job(workload)):
-        return finished
+    if not is_observed(workload):
+        return unknown(f"{subject} has the status of an earlier spec", "Check whether its controller is running.")
     wanted = _wanted(workload)
-    if not wanted and kind in ("Deployment", "ReplicaSet", "StatefulSet", "ReplicationController"):
+    if not wanted and kind == "DaemonSet":
+        return _diagnose_nodes(workload, objects).about(f"{subject} has no pods")
+    if not wanted:
         return Diagnosis(f"{subject} has no pods: it is scaled to 0", PodTemplate(workload).scale(1))
     current = _newest(workload, objects)
-    pods = _pods_of(current, objects)
-    missing = wanted - len(pods)
-    if missing > 0 and (refused := _refusal(workload, current, objects)):
-        template = template_of(workload, objects)
-        return diagnose_refusal(Refusal(refused, template, missing, objects)).about(subject)
-    troubled = [pod for pod in pods if _is_ready(pod) == "no"]
-    for pod in sorted(troubled, key=_severity):
-        if not (diagnosis := diagnose_pod(pod, objects)).is_healthy:
-            return diagnosis.about(subject)
-    if kind == "StatefulSet" and (outdated := _outdated(workload)):
+    if problem := _diagnose_pods(workload, current, _wanted(current), objects):
+        return problem.about(subject)
+    if outdated := _outdated(workload):
         return outdated
-    if kind == "DaemonSet" and not wanted:
-        return Diagnosis(
-            f"{subject} has no pods: no node matches its nodeSelector and affinity", advice="Label a node."
-        )
-    if troubled or missing > 0 or _updated(workload) < wanted:
-        return healthy(
-            f"{subject} is rolling out: {wanted - max(missing, 0) - len(troubled)} of {wanted} pods are ready"
-        )
     if (failed := condition(workload, "Progressing")).get("status") == "False":
-        return Diagnosis(f"{subject}: {failed.get('message')}", advice="Look at its pods.")
-    return healthy(f"{subject} is complete: {status.get('readyReplicas', len(pods))} pods are ready")
+        return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
+    ready = sum(is_active(pod) and is_true(pod, "Ready") for pod in _pods_of(current, objects))
+    if {ready, _updated(workload), sum(map(is_active, _pods_of(workload, objects)))} != {wanted}:
+        return unknown(f"{subject} is not complete: {ready} of {wanted} pods are ready")
+    checked = "the number and the revision of its pods", "their conditions and containers"
+    return healthy(f"{subject} is complete: {ready} pods are ready", *checked)
 
 
-def _diagnose_job(job: Document) -> Diagnosis | None:
-    subject, metadata = label(job), job["metadata"]
-    if job["spec"].get("suspend"):
+def _diagnose_pods(workload: Document, current: Document, wanted: int, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why pods are missing or do not work; None if no cause is known. `current` owns the newest pods."""
+    pods = _pods_of(current, objects)
+    active = sorted(filter(is_active, pods), key=lambda pod: (is_true(pod, "Ready"), pod["metadata"]["name"]))
+    missing, refused = wanted - len(active), None
+    if missing > 0 and (message := _refusal(current, objects)):
+        refused = diagnose_refusal(Refusal(message, template_of(workload, objects), missing, objects))
+        if refused.is_problem:
+            return refused
+    # A pod that has ended is only a problem until another one has taken its place.
+    ended = [pod for pod in _pods_of(workload, objects) if not is_active(pod)] if missing > 0 or not active else []
+    ended.sort(key=lambda pod: pod["metadata"].get("creationTimestamp") or "", reverse=True)
+    diagnoses = (diagnose_pod(pod, objects) for pod in (*active, *ended))
+    return next((diagnosis for diagnosis in diagnoses if diagnosis.is_problem), refused)
+
+
+def _diagnose_nodes(daemonset: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why no node should run a pod of a DaemonSet."""
+    template = PodTemplate(daemonset)
+    spec = typed(template.spec, PodSpec)
+    nodes = [node for node in objects.required("nodes") if node_selectors.wants(spec, typed(node, Node))]
+    if not nodes:
+        return Diagnosis("no node matches its nodeSelector and affinity", advice="Label a node.")
+    taints = [
+        taint
+        for taint in nodes[0]["spec"].get("taints") or ()
+        if taint["effect"] != "PreferNoSchedule"
+        and not any(tolerates(toleration, typed(taint, Taint)) for toleration in spec.tolerations or ())
+    ]
+    name = nodes[0]["metadata"]["name"]
+    if not taints:
+        return unknown(f"node {name} matches its nodeSelector and affinity")
+    why = f"node {name} has the taint {', '.join(map(taint_text, taints))}, which its pods do not tolerate"
+    fix = template.change(list(map(toleration_for, taints)))
+    return Diagnosis(why, fix, assumption="its pods may run on such nodes")
+
+
+def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
+    subject, metadata, spec = label(job), job["metadata"], job["spec"]
+    if is_true(job, "Complete"):
+        return healthy(f"{subject} has completed", "its conditions")
+    if failed := next((condition(job, type_) for type_ in ("Failed", "FailureTarget") if is_true(job, type_)), None):
+        why = f"{subject} has failed: {failed.get('message')}"
+        is_limit = failed.get("reason") == "BackoffLimitExceeded"
+        if is_limit and (problem := _diagnose_pods(job, job, 0, objects)):
+            return problem.about(why)
+        advice = "A Job that has failed does not run again: correct it, and create it again."
+        if is_limit and spec["template"]["spec"].get("restartPolicy") == "OnFailure":
+            advice += " With the restartPolicy Never, it keeps its pods and their logs."
+        return Diagnosis(why, advice=advice)
+    if spec.get("suspend"):
         words = ("patch", "job", metadata["name"], "-p", '{"spec":{"suspend":false}}')
         return Diagnosis(f"{subject} does not run: it is suspended", kubectl(*words, namespace=metadata["namespace"]))
-    if condition(job, "Complete").get("status") == "True":
-        return healthy(f"{subject} has completed")
-    return None
+    if spec.get("parallelism") == 0:
+        return Diagnosis(f"{subject} does not run: its parallelism is 0", advice="Raise its parallelism.")
+    remaining = (spec.get("completions") or 1) - (job.get("status") or {}).get("succeeded", 0)
+    if problem := _diagnose_pods(job, job, min(spec.get("parallelism", 1), remaining), objects):
+        return problem.about(subject)
+    active = list(filter(is_active, _pods_of(job, objects)))
+    if active and all(is_true(pod, "Ready") for pod in active):
+        return healthy(f"{subject} is running with {len(active)} pods", "its conditions", "those of its pods")
+    return unknown(f"{subject} has not completed")
 
 
 def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
@@ -78,39 +137,56 @@ def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
         words = ("patch", "cronjob", metadata["name"], "-p", '{"spec":{"suspend":false}}')
         why = f"{subject} starts no Jobs: it is suspended"
         return Diagnosis(why, kubectl(*words, namespace=metadata["namespace"]))
-    jobs = owned_by(cronjob, objects.all("jobs.batch", metadata["namespace"]))
-    for job in sorted(jobs, key=lambda job: job["metadata"].get("creationTimestamp") or "", reverse=True)[:1]:
-        if not (diagnosis := diagnose_workload(job, objects)).is_healthy:
-            return diagnosis.about(subject)
-    last = (cronjob.get("status") or {}).get("lastScheduleTime") or "never"
-    return healthy(f"{subject} runs by the schedule {cronjob['spec']['schedule']!r}; last start: {last}")
+    jobs = owned_by(cronjob, objects.required("jobs.batch", metadata["namespace"]))
+    job = max(jobs, key=lambda job: job["metadata"].get("creationTimestamp") or "", default=None)
+    diagnosis = diagnose_workload(job, objects).about(subject) if job else None
+    if diagnosis and diagnosis.is_problem:
+        return diagnosis
+    status = cronjob.get("status") or {}
+    last = status.get("lastScheduleTime") or ""
+    if status.get("active") and messages(cronjob, objects, "JobAlreadyActive", since=last):
+        name = status["active"][0]["name"]
+        why = f"{subject} skips runs: its concurrencyPolicy is Forbid, and the Job {name} has not ended"
+        return Diagnosis(why, advice="Find out why this Job takes so long. An activeDeadlineSeconds ends such Jobs.")
+    for event in events_of(cronjob, objects):
+        if event.get("type") == "Warning" and last_seen(event) > max(
+            last, job["metadata"]["creationTimestamp"] if job else ""
+        ):
+            return Diagnosis(f"{subject}: {event.get('message')}", advice="Change what the message names.")
+    if diagnosis and diagnosis.is_unknown:
+        return diagnosis
+    state = f"{subject} has the schedule {cronjob['spec']['schedule']!r}; last start: {last or 'never'}"
+    return healthy(state, "that it is not suspended", *(["its last Job"] if job else []))
 
 
 def _newest(workload: Document, objects: ClusterObjects) -> Document:
     """Returns what owns the pods of the current revision: the newest ReplicaSet of a Deployment."""
-    return next(iter(replicasets_of(workload, objects)), workload) if workload["kind"] == "Deployment" else workload
+    if workload["kind"] != "Deployment":
+        return workload
+    objects.required("replicasets.apps", workload["metadata"]["namespace"])
+    return next(iter(replicasets_of(workload, objects)), workload)
 
 
 def _pods_of(workload: Document, objects: ClusterObjects) -> list[Document]:
     owners = replicasets_of(workload, objects) if workload["kind"] == "Deployment" else [workload]
-    pods = objects.all("pods", workload["metadata"]["namespace"])
+    pods = objects.required("pods", workload["metadata"]["namespace"])
     return [pod for owner in owners for pod in owned_by(owner, pods)]
 
 
-def _refusal(workload: Document, current: Document, objects: ClusterObjects) -> str:
-    """Returns the last message with which a pod was refused; "" if there is none."""
-    failed = condition(workload, "ReplicaFailure") or condition(current, "ReplicaFailure")
-    if failed.get("status") == "True":
-        return str(failed.get("message") or "")
-    return next(iter(messages(current, objects, "FailedCreate")), "")
+def _refusal(owner: Document, objects: ClusterObjects) -> str:
+    """Returns the message with which the last pod of an owner was refused; "" if it was not."""
+    if owner["kind"] in ("ReplicaSet", "ReplicationController"):
+        # The condition keeps the message of the first refusal.
+        refusals = [*messages(owner, objects, "FailedCreate"), condition(owner, "ReplicaFailure").get("message") or ""]
+        return refusals[0] if is_true(owner, "ReplicaFailure") else ""
+    created = [last_seen(event) for event in events_of(owner, objects) if event.get("reason") == "SuccessfulCreate"]
+    return next(iter(messages(owner, objects, "FailedCreate", since=max(created, default=""))), "")
 
 
 def _wanted(workload: Document) -> int:
     spec, status = workload["spec"], workload.get("status") or {}
     if workload["kind"] == "DaemonSet":
         return int(status.get("desiredNumberScheduled") or 0)
-    if workload["kind"] == "Job":
-        return 1
     return int(spec.get("replicas", 1))
 
 
@@ -123,12 +199,13 @@ def _updated(workload: Document) -> int:
 
 
 def _outdated(workload: Document) -> Diagnosis | None:
-    """A StatefulSet whose updateStrategy keeps the old pods."""
-    subject, metadata, status = label(workload), workload["metadata"], workload.get("status") or {}
+    """A StatefulSet or DaemonSet whose updateStrategy keeps old pods."""
+    subject, metadata = label(workload), workload["metadata"]
     strategy = workload["spec"].get("updateStrategy") or {}
-    if status.get("updateRevision") in (None, status.get("currentRevision")):
+    status = workload["status"]
+    if _updated(workload) >= status.get("replicas", status.get("currentNumberScheduled", 0)):
         return None
-    words = ("patch", "statefulset", metadata["name"], "-p")
+    words = ("patch", workload["kind"].lower(), metadata["name"], "-p")
     if strategy.get("type") == "OnDelete":
         patch = '{"spec":{"updateStrategy":{"type":"RollingUpdate"}}}'
         why = f"{subject} does not roll out: its updateStrategy OnDelete keeps pods until you delete them"
@@ -145,12 +222,8 @@ def _is_ready(pod: Document) -> str:
     return "yes" if is_done or condition(pod, "Ready").get("status") == "True" else "no"
 
 
-def _severity(pod: Document) -> tuple[bool, str]:
-    return bool(pod["metadata"].get("deletionTimestamp")), str(pod["metadata"]["name"])
-
-
 def matching_pods(selector: Any, namespace: str, objects: ClusterObjects) -> Iterable[Document]:
-    """Yields the pods of a namespace that a LabelSelector selects."""
-    for pod in objects.all("pods", namespace):
+    """Yields the pods of a namespace that a LabelSelector selects. Raises NotReadable."""
+    for pod in objects.required("pods", namespace):
         if label_selector_matches(selector, pod["metadata"].get("labels")):
             yield pod

@@ -1,0 +1,141 @@
+"""Finds out why a Gateway or a route of the Gateway API gets no traffic. Pure."""
+
+from typing import Any
+
+from minik8s.why.cluster_objects import ClusterObjects, is_true, label, names, similar
+from minik8s.why.conditions import condition_table, conditions_of, failure, is_outdated
+from minik8s.why.diagnosis import Diagnosis, healthy, replace_field, unknown
+from minik8s.why.services import diagnose_service
+
+Document = dict[str, Any]
+_GROUP = "gateway.networking.k8s.io"
+GATEWAYS, _CLASSES = f"gateways.{_GROUP}", f"gatewayclasses.{_GROUP}"
+ROUTES = tuple(f"{protocol}routes.{_GROUP}" for protocol in ("http", "grpc", "tls", "tcp", "udp"))
+_CONDITION_ADVICE = "Change what the condition names."
+
+
+def diagnose_gateway(gateway: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why a Gateway, or one of its listeners, does not serve."""
+    listeners = (gateway.get("status") or {}).get("listeners") or ()
+    tables = (condition_table(gateway, listener, f"the listener {listener['name']}") for listener in listeners)
+    return _diagnose_gateway(gateway, objects).with_details(*tables)
+
+
+def _diagnose_gateway(gateway: Document, objects: ClusterObjects) -> Diagnosis:
+    subject, status, name = label(gateway), gateway.get("status") or {}, gateway["spec"]["gatewayClassName"]
+    if objects.lacks(_CLASSES, name):
+        why, classes = f"{subject} has no controller: there is no GatewayClass {name}", names(objects.all(_CLASSES))
+        if meant := similar(name, classes):
+            return Diagnosis(f"{why}, but {meant}", replace_field(GATEWAYS, gateway, "/spec/gatewayClassName", meant))
+        if len(classes) == 1:
+            fix = replace_field(GATEWAYS, gateway, "/spec/gatewayClassName", classes[0])
+            return Diagnosis(why, fix, assumption=f"the class {classes[0]} should serve it")
+        return Diagnosis(why, advice="Install its controller, or name a class that exists.")
+    for listener in status.get("listeners") or ():
+        if failed := failure(listener):
+            return Diagnosis(f"{subject}: its listener {listener['name']}: {failed}", advice=_CONDITION_ADVICE)
+    if failed := failure(status):
+        return Diagnosis(f"{subject}: {failed}", advice=_CONDITION_ADVICE)
+    if is_outdated(status, gateway) or not is_true(gateway, "Programmed"):
+        return unknown(f"{subject} has not been programmed", f"Check whether the controller of {name} is running.")
+    return healthy(f"{subject} is programmed", "its conditions", "those of its listeners")
+
+
+def diagnose_route(route: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why an HTTPRoute, or a route of another protocol, does not lead to its backends."""
+    parents = (route.get("status") or {}).get("parents") or []
+    diagnosis = _diagnose_parents(route, objects) or _diagnose_names(route, objects) or _diagnose_status(route, parents)
+    diagnosis = diagnosis or _diagnose_services(route, objects)
+    tables = (condition_table(route, parent, f"the parent {parent['parentRef']['name']}") for parent in parents)
+    return diagnosis.with_details(*tables)
+
+
+def _diagnose_parents(route: Document, objects: ClusterObjects) -> Diagnosis | None:
+    subject, references = label(route), route["spec"].get("parentRefs") or ()
+    if not references:
+        return Diagnosis(f"{subject} gets no traffic: it has no parentRefs", advice="Name a Gateway in parentRefs.")
+    for at, reference in enumerate(references):
+        if (reference.get("group", _GROUP), reference.get("kind", "Gateway")) != (_GROUP, "Gateway"):
+            continue
+        if missing := _diagnose_reference(route, reference, "Gateway", f"/spec/parentRefs/{at}", objects):
+            return missing
+        gateway = objects.get(GATEWAYS, reference["name"], _namespace(reference, route))
+        # A broken listener may be another one than the route's. The route's own conditions decide that.
+        if gateway and not is_true(gateway, "Programmed"):
+            return diagnose_gateway(gateway, objects).about(subject)
+    return None
+
+
+def _diagnose_names(route: Document, objects: ClusterObjects) -> Diagnosis | None:
+    """Returns the answer if a backend, or its port, does not exist."""
+    for pointer, backend in _backends(route):
+        if missing := _diagnose_reference(route, backend, "Service", pointer, objects):
+            return missing
+        service = objects.get("services", backend["name"], _namespace(backend, route))
+        ports = [port["port"] for port in (service["spec"].get("ports") or () if service else ())]
+        if ports and backend.get("port") not in ports:
+            why = f"{label(route)}: the Service {backend['name']} has no port {backend.get('port')}"
+            fix = replace_field(_resource(route), route, f"{pointer}/port", ports[0]) if len(ports) == 1 else None
+            return Diagnosis(f"{why}, but {', '.join(map(str, ports))}", fix, "" if fix else "Name one of its ports.")
+    return None
+
+
+def _diagnose_reference(
+    route: Document, reference: Document, kind: str, pointer: str, objects: ClusterObjects
+) -> Diagnosis | None:
+    resource, namespace = GATEWAYS if kind == "Gateway" else "services", _namespace(reference, route)
+    if not objects.lacks(resource, reference["name"], namespace):
+        return None
+    why = f"{label(route)}: there is no {kind} {namespace}/{reference['name']}"
+    if meant := similar(reference["name"], names(objects.all(resource, namespace))):
+        return Diagnosis(f"{why}, but {meant}", replace_field(_resource(route), route, f"{pointer}/name", meant))
+    return Diagnosis(why, advice=f"Create the {kind}, or correct its name and namespace in the route.")
+
+
+def _diagnose_status(route: Document, parents: list[Document]) -> Diagnosis | None:
+    for reference in route["spec"]["parentRefs"]:
+        reports = [parent for parent in parents if _key(parent["parentRef"], route) == _key(reference, route)]
+        reports = [report for report in reports if conditions_of(report) and not is_outdated(report, route)]
+        if not reports:
+            state = f"{label(route)} has no current status from its parent {reference['name']}"
+            return unknown(state, "Check whether the controller of the parent is running.")
+        if failed := next(filter(None, map(failure, reports)), ""):
+            advice = _CONDITION_ADVICE
+            if "(RefNotPermitted)" in failed:
+                advice = "The owner of the backend's namespace can permit it with a ReferenceGrant."
+            elif "(NotAllowedByListeners)" in failed:
+                advice = "The owner of the Gateway can allow it in allowedRoutes of a listener."
+            return Diagnosis(f"{label(route)}, at its parent {reference['name']}: {failed}", advice=advice)
+    return None
+
+
+def _diagnose_services(route: Document, objects: ClusterObjects) -> Diagnosis:
+    checked = ["the conditions from its parents"]
+    for _, backend in _backends(route):
+        if service := objects.get("services", backend["name"], _namespace(backend, route)):
+            if not (diagnosis := diagnose_service(service, objects)).is_healthy:
+                return diagnosis.about(label(route))
+            checked.append(f"the Service {backend['name']}")
+    return healthy(f"{label(route)} is accepted by its parents", *dict.fromkeys(checked))
+
+
+def _backends(route: Document) -> list[tuple[str, Document]]:
+    """Returns the JSON pointer and the content of each backend that is a Service and gets traffic."""
+    return [
+        (f"/spec/rules/{at}/backendRefs/{backend_at}", backend)
+        for at, rule in enumerate(route["spec"].get("rules") or ())
+        for backend_at, backend in enumerate(rule.get("backendRefs") or ())
+        if not backend.get("group") and backend.get("kind", "Service") == "Service" and backend.get("weight") != 0
+    ]
+
+
+def _key(reference: Document, route: Document) -> tuple[str, str, str]:
+    return _namespace(reference, route), reference["name"], reference.get("sectionName") or ""
+
+
+def _namespace(reference: Document, route: Document) -> str:
+    return str(reference.get("namespace") or route["metadata"]["namespace"])
+
+
+def _resource(route: Document) -> str:
+    return f"{route['kind'].lower()}s.{_GROUP}"

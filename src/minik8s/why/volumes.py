@@ -1,0 +1,42 @@
+"""Finds out why a PersistentVolume cannot be bound. Pure."""
+
+from typing import Any
+
+from minik8s.why.cluster_objects import ClusterObjects, label
+from minik8s.why.diagnosis import Diagnosis, healthy, json_patch, replace_field, unknown
+
+Document = dict[str, Any]
+
+
+def diagnose_volume(volume: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns why a volume is neither available nor bound."""
+    subject, status = label(volume), volume.get("status") or {}
+    phase = status.get("phase")
+    if phase in ("Available", "Bound"):
+        return healthy(f"{subject} is {phase.lower()}", "its phase")
+    if phase == "Failed":
+        return Diagnosis(f"{subject} has failed: {status.get('message')}", advice="Check its storage driver.")
+    if is_retained(volume):
+        return diagnose_released(volume)
+    return unknown(f"{subject} has the phase {phase}")
+
+
+def is_retained(volume: Document) -> bool:
+    """Whether the claim of a volume was deleted, and the volume keeps its data."""
+    is_released = (volume.get("status") or {}).get("phase") == "Released"
+    return is_released and "claimRef" in volume["spec"] and volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+
+
+def diagnose_released(volume: Document, claim: Document | None = None) -> Diagnosis:
+    """Returns the answer for a retained volume. With `claim`, the command reserves it for that claim alone."""
+    held = volume["spec"]["claimRef"]
+    why = (
+        f"the volume {volume['metadata']['name']} is Released: "
+        f"its claimRef still names the deleted claim {held.get('namespace')}/{held.get('name')}"
+    )
+    if claim is None:
+        fix = json_patch("persistentvolume", volume, [{"op": "remove", "path": "/spec/claimRef"}])
+        return Diagnosis(why, fix, assumption="any claim may get the data on it")
+    reference = {key: claim["metadata"][key] for key in ("namespace", "name")}
+    fix = replace_field("persistentvolume", volume, "/spec/claimRef", reference)
+    return Diagnosis(why, fix, assumption="this claim may get the data on it")
