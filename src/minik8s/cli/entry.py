@@ -1,5 +1,6 @@
 """Entry point of the program `minik8s`."""
 
+import os
 import sys
 
 from minik8s.kit.linux.platforms import unsupported_platform
@@ -10,6 +11,9 @@ def run() -> None:
     if message := unsupported_platform():
         sys.exit(message)
     if sys.argv[1:2] == ["kubectl"]:
+        if sys.getfilesystemencoding() != "utf-8" and not sys.flags.utf8_mode:
+            # As with kubectl, arguments and output are UTF-8 in every locale.
+            os.execv(sys.executable, [sys.executable, "-X", "utf8", *sys.orig_argv[1:]])  # noqa: S606
         from minik8s.kubectl.root import main as kubectl
 
         sys.exit(kubectl(sys.argv[2:]))

@@ -123,6 +123,13 @@ def _dict(value: Any) -> Document:
     return value if isinstance(value, dict) else {}
 
 
+def without_nulls(value: Any) -> Any:
+    """Returns a document without the fields that are null. Items of lists stay."""
+    if isinstance(value, dict):
+        return {key: without_nulls(field) for key, field in value.items() if field is not None}
+    return [without_nulls(item) for item in value] if isinstance(value, list) else value
+
+
 def merged(document: Any, patch: Any) -> Any:
     """Returns `document` after a JSON merge patch."""
     if not isinstance(patch, dict):

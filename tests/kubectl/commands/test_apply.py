@@ -1,9 +1,9 @@
-"""What `kubectl apply --prune` deletes."""
+"""What `kubectl apply` creates, and what --prune deletes."""
 
 import json
 from pathlib import Path
 
-from tests.kubectl.server import RBAC, Server, configmap, names, run
+from tests.kubectl.server import PLACE, RBAC, Server, configmap, names, run
 
 
 def test_prune_looks_only_into_the_namespaces_of_the_manifests(server: Server, file: Path):
@@ -22,3 +22,11 @@ def test_prune_without_a_choice_changes_nothing(server: Server, file: Path):
     file.write_text(json.dumps(configmap(name="new")))
     assert run(server, "apply", "-f", str(file), "--prune") == 1
     assert names(server) == ["a", "b"]
+
+
+def test_fields_that_are_null_are_not_created_but_stay_in_the_annotation(server: Server, file: Path):
+    file.write_text(json.dumps(configmap(name="new") | {"data": {"title": None, "a": ""}}))
+    assert run(server, "apply", "-f", str(file)) == 0
+    created = server.objects[f"{PLACE}/new"]
+    assert created["data"] == {"a": ""}
+    assert '"title":null' in "".join(created["metadata"]["annotations"].values())

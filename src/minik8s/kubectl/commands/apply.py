@@ -4,6 +4,7 @@ import json
 import sys
 
 from minik8s.kubectl import last_applied
+from minik8s.kubectl.apply_patch import without_nulls
 from minik8s.kubectl.connection.command_line import Arguments, CommandSpec, Flag, Flags
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, StatusFailure
 from minik8s.kubectl.connection.rest import APPLY_PATCH
@@ -80,7 +81,7 @@ def _apply(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> str
     except StatusFailure as failure:
         if failure.reason != "NotFound":
             raise located(failure, "retrieving current configuration of", item.source) from failure
-        item.document = desired
+        item.document = without_nulls(desired)  # As kubectl: a later apply would delete these fields.
         create(kubectl, item, flags)
         return "created"
     noted = (current["metadata"].get("annotations") or {}).get(LAST_APPLIED)

@@ -95,7 +95,8 @@ def _use_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> Non
 
 
 def _set_context(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    document = clientconfig.merged(flags.kubeconfig)
+    is_new_file = flags.kubeconfig and not Path(flags.kubeconfig).exists()
+    document = {"current-context": ""} if is_new_file else clientconfig.merged(flags.kubeconfig)
     name = document["current-context"] if flags.current else _only_word(words)
     if not name:
         raise CommandError("no current context is set")
