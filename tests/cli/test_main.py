@@ -9,6 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.main import COMMANDS, OLD_COMMANDS, main
+from minik8s.cli.options.groups import GroupedCommand
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -98,3 +99,37 @@ def test_an_old_name_of_an_option_works_and_is_not_listed() -> None:
     assert up
     assert "--links" not in CliRunner().invoke(up, ["--help"]).output
     assert up.make_context("up", ["--links"]).params["links"] is True
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("stauts", "status"),
+        ("UP", "up"),
+        ("start", "up"),
+        ("stop", "down"),
+        ("delete", "down --delete"),
+        ("delete cluster", "down --delete"),
+        ("delete pod web", "kubectl delete pod web"),
+        ("get pods -A", "kubectl get pods -A"),
+        ("get clusters", "clusters"),
+        ("version", "--version"),
+        ("help", "--help"),
+        ("help up", "up --help"),
+        ("up demo", "up --name demo"),
+        ("down demo", "down --name demo"),
+    ],
+)
+def test_a_mistyped_or_habitual_command_gets_a_suggestion(typed: str, meant: str) -> None:
+    shown = CliRunner().invoke(main, typed.split(), prog_name="minik8s")
+    assert shown.exit_code == 2
+    assert f"Did you mean `minik8s {meant}`" in shown.output
+
+
+def test_the_help_of_up_lists_every_flag_once_and_its_groups_name_only_flags() -> None:
+    up = main.get_command(click.Context(main), "up")
+    assert isinstance(up, GroupedCommand)
+    flags = [option.opts[0] for _, option in options(up, "up")]
+    listed = re.findall(r"^  (--[\w-]+)", CliRunner().invoke(up, ["--help"]).output, re.MULTILINE)
+    assert sorted(flag for flag in listed if flag != "--help") == sorted(flags)
+    assert {flag for group in up.groups.values() for flag in group} <= set(flags)

@@ -12,7 +12,7 @@ import click
 
 from minik8s.cli.fault_api import command as api
 from minik8s.cli.options.values import DURATION, errors_as_messages
-from minik8s.cli.options.which_cluster import cluster_flags, select
+from minik8s.cli.options.which_cluster import cluster_flags, running_components, select
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.cluster.records.cluster import Cluster, ClusterError, load
 from minik8s.kit.time.clock import SystemClock
@@ -21,6 +21,16 @@ if TYPE_CHECKING:
     from minik8s.cluster.faults.faults import ClusterFaults
     from minik8s.cluster.faults.outage import Outage
 
+
+def _complete_target(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
+    from minik8s.cluster.faults.faults import targets
+
+    return [
+        target for target in targets(running_components(ctx, ctx.params.get("name"))) if target.startswith(incomplete)
+    ]
+
+
+_target = click.argument("target", shell_complete=_complete_target)
 _for = click.option(
     "--for",
     "lasts_s",
@@ -69,7 +79,7 @@ def _on_cluster(function: Callable[..., None]) -> Callable[..., None]:
 
 
 @command.command()
-@click.argument("target")
+@_target
 @click.option(
     "--for",
     "lasts_s",
@@ -105,7 +115,7 @@ def kill(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float 
 
 
 @command.command()
-@click.argument("target")
+@_target
 @_for
 @_on_cluster
 def pause(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) -> None:
@@ -121,7 +131,7 @@ def pause(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float
 
 
 @command.command()
-@click.argument("target")
+@_target
 @_on_cluster
 def resume(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
     """Resume a paused component: from another terminal, or after `fault pause` itself was killed.
@@ -135,7 +145,7 @@ def resume(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
 
 
 @command.command()
-@click.argument("target")
+@_target
 @_on_cluster
 def restart(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
     """Restart components with SIGTERM, one after the other, and wait until each is ready again.
@@ -153,7 +163,7 @@ def restart(faults: "ClusterFaults", cluster: Cluster, target: str) -> None:
 
 
 @command.command()
-@click.argument("target")
+@_target
 @_for
 @_on_cluster
 def cut(faults: "ClusterFaults", cluster: Cluster, target: str, lasts_s: float) -> None:

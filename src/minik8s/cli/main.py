@@ -2,9 +2,14 @@
 
 import gc
 import importlib
+import re
 import sys
+from typing import TYPE_CHECKING, Any
 
 import click
+
+if TYPE_CHECKING:
+    from click.shell_completion import CompletionItem
 
 _COMPONENTS = "Components, which the commands above start for you"
 
@@ -22,6 +27,7 @@ GROUPS = {
         "restore": "Restore a cluster from a backup.",
         "upgrade": "Upgrade a running cluster to the installed version.",
         "certs": "Show when a cluster's certificates expire, and renew them.",
+        "completion": "Print the completion script for a shell.",
     },
     "Work with a cluster": {
         "kubectl": "Run kubectl commands, in this or any other cluster.",
@@ -71,6 +77,8 @@ GROUPS = {
 COMMANDS = {name: description for commands in GROUPS.values() for name, description in commands.items()}
 OLD_COMMANDS = {"links": "fault-relay", "remove": "remove-machine"}
 """Command names of earlier releases. They still work, and `--help` does not list them."""
+_OF_A_CLUSTER = ("up", "down", "status", "env", "upgrade", "ui")
+"""Commands without arguments, whose --name selects a cluster."""
 
 
 class _LazyGroup(click.Group):
@@ -87,6 +95,33 @@ class _LazyGroup(click.Group):
         if module not in sys.modules:
             _import(module, is_component=name in GROUPS[_COMPONENTS])
         return sys.modules[module].command
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if args[0] not in {*COMMANDS, *OLD_COMMANDS} and not args[0].startswith("-") and not ctx.resilient_parsing:
+            from minik8s.cli.suggestions import suggestions
+
+            meant = " or ".join(f"`{line}`" for line in suggestions(args, COMMANDS))
+            ctx.fail(f"No such command {args[0]!r}." + (f" Did you mean {meant}?" if meant else ""))
+        return super().resolve_command(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except click.UsageError as error:
+            extra = re.fullmatch(r"Got unexpected extra argument \(([a-z0-9-]+)\)", error.message)
+            if extra and ctx.invoked_subcommand in _OF_A_CLUSTER:
+                meant = f"minik8s {ctx.invoked_subcommand} --name {extra[1]}"
+                raise click.UsageError(f"{error.message}. Did you mean `{meant}`?", error.ctx) from error
+            raise
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list["CompletionItem"]:
+        """Completes without importing the commands."""
+        from click.shell_completion import CompletionItem
+
+        items = [CompletionItem(name, help=text) for name, text in COMMANDS.items() if name.startswith(incomplete)]
+        return items + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         width = max(map(len, COMMANDS))

@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.values import errors_as_messages, option_group
-from minik8s.cli.options.which_cluster import select
+from minik8s.cli.options.which_cluster import complete_cluster, running_components, select
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, store_client, store_client_with
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.records.certificates import Certificates
@@ -33,6 +33,7 @@ _grown_cluster = option_group(
     click.option(
         "--name",
         "cluster",
+        shell_complete=complete_cluster,
         help="Cluster of `minik8s up` on this machine whose store gets another member. Ignored with the argument "
         "NAME.  [default: `default`; if it does not exist, the cluster of the kubeconfig's current context, the only "
         "running one, or the only one]",
@@ -49,6 +50,7 @@ _listed_cluster = option_group(
     click.option(
         "--name",
         "cluster",
+        shell_complete=complete_cluster,
         help="Cluster of `minik8s up` on this machine whose members are listed. --endpoints is then ignored.  "
         "[default: the store at --endpoints if you pass that flag or --cert; otherwise the cluster that `minik8s "
         "status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
@@ -59,6 +61,7 @@ _shrunk_cluster = option_group(
     click.option(
         "--name",
         "cluster",
+        shell_complete=complete_cluster,
         help="Cluster of `minik8s up` on this machine whose store loses the member. --endpoints is then ignored.  "
         "[default: the store at --endpoints if you pass that flag; otherwise the cluster that `minik8s status` shows "
         "without --name, if it has this member, or else the store at 127.0.0.1:2379]",
@@ -164,8 +167,13 @@ def promote(client: StoreClient, name: str) -> None:
     _print(client.call("Cluster/MemberPromote", request, rpc_pb2.MemberPromoteResponse).members)
 
 
+def _complete_member(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
+    components = running_components(ctx, ctx.params.get("cluster"))
+    return [name for name in components if name.startswith("store-") and name.startswith(incomplete)]
+
+
 @command.command()
-@click.argument("name")
+@click.argument("name", shell_complete=_complete_member)
 @_shrunk_cluster
 @store_client_with(
     endpoints="Client addresses of the members of a store that you started yourself, separated by commas. If you leave "

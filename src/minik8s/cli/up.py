@@ -8,7 +8,9 @@ import click
 from minik8s.api import releases
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config
+from minik8s.cli.options.groups import GroupedCommand
 from minik8s.cli.options.values import SIZE, RenamedOption, errors_as_messages
+from minik8s.cli.options.which_cluster import complete_cluster
 from minik8s.cluster.launch import Launch, start
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.records.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load
@@ -21,11 +23,21 @@ from minik8s.kubectl.connection import kubeconfig
 if TYPE_CHECKING:
     from minik8s.cluster.force_new_cluster import LostCluster
 
+_GROUPS = {
+    "Name and files": ("--name", "--kubeconfig", "--data-dir"),
+    "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
+    "Pods and APIs": ("--engine", "--ip-families", "--kubernetes-version", "--gateway-api", "--no-cloud"),
+    "Testing": ("--fault-injection", "--history-limit"),
+    "Several machines": ("--advertise-address", "--control-plane-endpoint", "--force-new-cluster"),
+    "An existing etcd": ("--store-endpoints", "--store-cafile", "--store-certfile", "--store-keyfile"),
+}
 
-@click.command()
+
+@click.command(cls=GroupedCommand, groups=_GROUPS)
 @click.option(
     "--name",
     default="default",
+    shell_complete=complete_cluster,
     show_default=True,
     help="Name of the cluster to create, or to start if it exists: up to 40 lower-case letters, digits and "
     "inner hyphens. Its context in the kubeconfig is `minik8s-NAME`.",

@@ -3,8 +3,11 @@
 import sys
 
 import click
+from click.shell_completion import CompletionItem
 
-from minik8s.kubectl.root import main
+from minik8s.kubectl.completion_words import candidates
+from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.root import COMMANDS, load, main
 
 
 class _Verbatim(click.Command):
@@ -13,6 +16,14 @@ class _Verbatim(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         ctx.params = {"arguments": list(args)}
         return []
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Completes as kubectl does, and otherwise the names of files."""
+        try:
+            words = candidates([*ctx.params["arguments"], incomplete], (name for name, _ in COMMANDS), load)
+        except CommandError:
+            words = []
+        return [CompletionItem(word) for word in words] or [CompletionItem(incomplete, type="file")]
 
 
 @click.command(cls=_Verbatim, add_help_option=False)

@@ -10,13 +10,39 @@ from typing import Any
 import click
 import yaml
 
-from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.cluster.processes.supervisor_state import is_running, read_state
 from minik8s.cluster.records.cluster import CONTEXT_PREFIX, JOINED_RECORD, ClusterError, default_data_directory, names
 from minik8s.kubectl.connection import kubeconfig
 
 DEFAULT = "default"
+
+
+def complete_cluster(ctx: click.Context, param: click.Parameter, incomplete: str) -> list[str]:
+    """Completes the name of an existing cluster in a shell."""
+    try:
+        existing = _existing(_parsed_data_directory(ctx) or default_data_directory())
+    except (ClusterError, OSError):
+        return []
+    return [name for name in existing if name.startswith(incomplete)]
+
+
+def running_components(ctx: click.Context, name: str | None) -> list[str]:
+    """Returns the components of the cluster that a command line selects so far, for completion in a shell."""
+    try:
+        state = read_state(select(name, _parsed_data_directory(ctx)))
+    except (ClusterError, OSError):
+        return []
+    return [task.name for task in state.tasks] if state else []
+
+
+def _parsed_data_directory(ctx: click.Context) -> Path | None:
+    directory = ctx.params.get("data_dir")
+    return directory if isinstance(directory, Path) else None
+
+
 _NAME = click.option(
     "--name",
+    shell_complete=complete_cluster,
     help="Name of the cluster on which the command works.  [default: `default`; if it does not exist, the cluster of "
     "kubectl's current context, the only running one, or the only one]",
 )
@@ -36,7 +62,7 @@ def cluster_flags(command: Callable[..., Any]) -> Callable[..., Any]:
 def select(name: str | None, data_directory: Path | None) -> Path:
     """Returns the directory of the selected cluster. Raises ClusterError, which lists the existing clusters."""
     data_directory = (data_directory or default_data_directory()).absolute()
-    existing = sorted({*names(data_directory), *names(data_directory, JOINED_RECORD)})
+    existing = _existing(data_directory)
     chosen = name or _meant(
         existing, current_context(), {cluster for cluster in existing if is_running(data_directory / cluster)}
     )
@@ -45,6 +71,10 @@ def select(name: str | None, data_directory: Path | None) -> Path:
         fault = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
         raise ClusterError(fault if name or len(existing) < 2 else f"{fault}: select one with --name")
     return data_directory / chosen
+
+
+def _existing(data_directory: Path) -> list[str]:
+    return sorted({*names(data_directory), *names(data_directory, JOINED_RECORD)})
 
 
 def _meant(there: list[str], context: str, running: set[str]) -> str:

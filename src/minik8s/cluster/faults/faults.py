@@ -31,16 +31,26 @@ LEADER = "leader"
 
 def components_of(target: str, names: Sequence[str]) -> list[str]:
     """Return the components that a target names, except for the leader. Raises FaultError."""
-    kinds = sorted({name.partition("-")[0] for name in names})
-    nodes = [name.removeprefix("kubelet-") for name in names if name.startswith("kubelet-")]
     if target in names:
         return [target]
-    if target in kinds:
+    if target in _kinds(names):
         return [name for name in names if name.startswith(f"{target}-")]
-    if target in nodes:
+    if target in _nodes(names):
         return [name for name in names if name.endswith(f"-{target}")]
-    targets = [LEADER, *kinds, *nodes, *(name for name in names if name not in kinds)]
-    raise FaultError(f"there is no target {target!r}; there are {', '.join(targets)}")
+    raise FaultError(f"there is no target {target!r}; there are {', '.join(targets(names))}")
+
+
+def targets(names: Sequence[str]) -> list[str]:
+    """Return all targets in a cluster with these components."""
+    return list(dict.fromkeys([LEADER, *_kinds(names), *_nodes(names), *names]))
+
+
+def _kinds(names: Sequence[str]) -> list[str]:
+    return sorted({name.partition("-")[0] for name in names})
+
+
+def _nodes(names: Sequence[str]) -> list[str]:
+    return [name.removeprefix("kubelet-") for name in names if name.startswith("kubelet-")]
 
 
 def can_be_healthy(names: Collection[str], cluster: Cluster, hit: Collection[str]) -> bool:
