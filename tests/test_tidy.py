@@ -111,7 +111,7 @@ ORDER = {
     "store/raft": """
         errors cluster_configuration config election frames snapshots journal messages pysync peers pacing core * node
     """,
-    "sweep": "observation setup disturbances runs verdict reports * sweep known_findings decorator",
+    "sweep": "observation setup disturbances runs verdict reports learning disturbing * sweep known_findings decorator",
     "testing": "* cluster plugin",
 }
 GRPC_ADAPTERS = {

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from minik8s.cli.sweep import command
 from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS
-from minik8s.sweep.observation.outcomes import Difference
+from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.sweep import Sweep
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.results import NotTried, SweepResult
@@ -44,6 +44,7 @@ def test_the_exit_code_says_whether_everything_was_tried(
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     monkeypatch.setattr(Sweep, "run", lambda sweep: result)
+    monkeypatch.chdir(tmp_path)
     done = CliRunner().invoke(command, [*flags, "--", "true"])
     assert done.exit_code == exit_code
     assert (FOUND.sentence in done.output) == bool(result.findings)

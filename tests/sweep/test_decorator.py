@@ -4,7 +4,7 @@ import inspect
 from pathlib import Path
 
 from minik8s.sweep import known_findings
-from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.disturbances.classes import parse
 from minik8s.testing import sweep
 
 

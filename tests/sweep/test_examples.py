@@ -1,17 +1,22 @@
 """Each example of docs/examples/sweep shows one class of bugs, and its corrected version has none."""
 
+import signal
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from minik8s.sweep.disturbances.disturbance import parse
-from minik8s.sweep.runs.run import RunTimeouts
+from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.reports.pages import record_timeline
+from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.clusters import NewCluster, clusters_for
 from minik8s.sweep.setup.scenario import Scenario, manifests
 from minik8s.sweep.sweep import Sweep, SweepResult
 from minik8s.testing.exit_guard import kill_at_exit
+from minik8s.testing.fault_injection import FaultInjection
 from tests.thorough import IS_THOROUGH
 
 pytestmark = pytest.mark.slow
@@ -85,12 +90,12 @@ def new_cluster() -> Iterator[NewCluster]:
 def swept(
     new_cluster: NewCluster, name: str, version: str, *only: str, timeouts: RunTimeouts = TIMEOUTS
 ) -> SweepResult:
-    sweep = Sweep(scenario(name, version), 5, timeouts, recover_s=2.0, only=[*map(parse, only)])
+    sweep = Sweep(scenario(name, version), 3, timeouts, recover_s=2.0, only=[*map(parse, only)])
     with kill_at_exit() as mark:
         return sweep.run_in(new_cluster, mark)
 
 
-@pytest.mark.parametrize("name", CLASSES if IS_THOROUGH else ["duplicate", "elected", "stale"])
+@pytest.mark.parametrize("name", CLASSES if IS_THOROUGH else ["elected", "stale"])
 def test_the_broken_version_is_found_and_the_corrected_one_is_not(new_cluster: NewCluster, name: str) -> None:
     disturbance, sentence = CLASSES[name]
     assert [found.sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [sentence]
@@ -99,12 +104,47 @@ def test_the_broken_version_is_found_and_the_corrected_one_is_not(new_cluster: N
 
 def test_endless_writes_are_found_without_a_disturbance(new_cluster: NewCluster) -> None:
     # The pauses between the writes of a busy operator must not count as the end.
-    patient = RunTimeouts(settle_s=5.0, endless_s=5.0)
+    patient = RunTimeouts(settle_s=5.0, loop_s=1.0)
     (found,) = swept(new_cluster, "endless", "broken", *ANY, timeouts=patient).findings
-    assert found.sentence == "Without any disturbance, the changes of Website home never end."
+    assert found.sentence.endswith(
+        "the changes of Website home never end: changes of `status.published` by the program."
+    )
+    assert {each.resource for each in found.requests} == {"websites/status"}
 
 
-@pytest.mark.parametrize("name", [*CLASSES, "endless"] if IS_THOROUGH else ["race"])
+def test_clusters_that_die_cost_no_findings(new_cluster: NewCluster) -> None:
+    """The second undisturbed run and the first disturbed one lose their cluster."""
+    whole, runs = scenario("duplicate", "broken"), 0
+    ((name, apply),), (disturbance, sentence) = whole.steps, CLASSES["duplicate"]
+
+    def apply_and_kill(cluster: FaultInjection) -> None:
+        nonlocal runs
+        runs += 1
+        apply(cluster)
+        if runs in (2, 7) and (state := read_state(cluster.directory)):
+            state.supervisor.kill(signal.SIGKILL)
+
+    dying = replace(whole, steps=[(name, apply_and_kill)], on_unexpected=record_timeline)
+    with kill_at_exit() as mark:
+        result = Sweep(dying, 3, TIMEOUTS, recover_s=2.0, only=[parse(disturbance)]).run_in(new_cluster, mark)
+    (found,) = result.findings
+    assert (found.sentence, result.is_complete) == (sentence, True)
+    assert [request.verb for request in found.requests][:2] == ["create", "create"]
+    assert "RemoteDisconnected" in found.outcome.log[0]
+    assert found.outcome.timeline
+
+
+def test_each_way_to_disturb_takes_effect_and_leaves_a_correct_program_green(new_cluster: NewCluster) -> None:
+    write, watch = "create:configmaps:default/home-page:1", "watch:configmaps:/:1"
+    only = [f"{kind}:{write}" for kind in ("slow", "lost", "killed", "failing")]
+    only += [f"late:start/{watch}", f"expired:start/{watch}", f"restarted:{watch}", CLASSES["no_way_back"][0]]
+    result = swept(new_cluster, "race", "fixed", *only)
+    assert (result.disturbances, result.findings, result.is_complete) == (len(only), [], True)
+    assert result.undisturbed[0].endswith("Website home: Ready; 1 ConfigMap, 1 Secret, 1 Service, 1 Website")
+
+
+@pytest.mark.skipif(not IS_THOROUGH, reason="whole sweeps take minutes")
+@pytest.mark.parametrize("name", [*CLASSES, "endless"])
 def test_a_corrected_version_has_no_findings(new_cluster: NewCluster, name: str) -> None:
     result = swept(new_cluster, name, "fixed")
     assert result.disturbances

@@ -1,154 +1,262 @@
-"""A whole sweep: it finds the disturbance that breaks a program, and no other."""
+"""The decisions of a whole sweep, on runs that are built here. `test_examples` sweeps real programs."""
 
-import signal
-import sys
+import json
 from collections.abc import Callable
 from concurrent.futures import Future
-from pathlib import Path
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from minik8s.cluster.calls.request_log import LoggedRequest
-from minik8s.cluster.processes.supervisor_state import read_state
-from minik8s.sweep.disturbances.disturbance import parse
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.runs.run import RunTimeouts
-from minik8s.sweep.setup.scenario import Scenario, manifests
-from minik8s.sweep.sweep import Sweep, SweepError, progress, usual_writes
-from minik8s.testing.fault_injection import FaultInjection
-from tests.sweep import copier
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.learning import SweepError, usual_writes
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.text import report
+from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.sweep import Sweep
+from minik8s.sweep.verdict.results import SweepResult
+from minik8s.sweep.verdict.schedule import Shard
 
-SOURCE = """
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: home, labels: {copy: "yes"}}
-"""
-
-
-@pytest.mark.slow
-def test_a_lost_response_leads_to_a_second_copy(tmp_path: Path) -> None:
-    manifest = tmp_path / "home.yaml"
-    manifest.write_text(SOURCE)
-    scenario = Scenario([[sys.executable, copier.__file__]], *manifests([manifest]))
-    only = [parse(f"{kind}:create:configmaps:default/:1") for kind in ("slow", "lost")]
-    result = Sweep(scenario, 1, RunTimeouts(settle_s=0.5, recover_s=0.5), recover_s=0.5, only=only).run()
-    assert result.disturbances == 2
-    assert [found.sentence for found in result.findings] == [
-        "If the response to `create configmaps` is lost, there are 2 ConfigMap home-* instead of 1."
-    ]
-    assert [request.verb for request in result.findings[0].requests][:2] == ["create", "create"]
+CREATE = LoggedRequest("create", "services", "default", "web", code=201, has_changed=True)
+SLOW, LOST = (parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost"))
+PLANNED = 7  # the kinds that apply to a creation that is not cached
+STUCK_PHASE = "changed:Website:default/web:status.phase"
+Program = Callable[[Disturbance | None, RunTimeouts], RunOutcome]
 
 
-@pytest.mark.slow
-def test_clusters_that_die_cost_no_findings(tmp_path: Path) -> None:
-    """The second undisturbed run and the first disturbed one lose their cluster."""
-    manifest = tmp_path / "home.yaml"
-    manifest.write_text(SOURCE)
-    ((name, apply),), deletion = manifests([manifest])
-    runs = 0
+def website(**status: Any) -> dict[str, Any]:
+    metadata = {"name": "web", "namespace": "default"}
+    return {"apiVersion": "example.com/v1", "kind": "Website", "metadata": metadata, "status": status}
 
-    def apply_and_kill(cluster: FaultInjection) -> None:
-        nonlocal runs
-        runs += 1
-        apply(cluster)
-        if runs in (2, 7) and (state := read_state(cluster.directory)):
-            state.supervisor.kill(signal.SIGKILL)
 
-    scenario = Scenario([[sys.executable, copier.__file__]], [(name, apply_and_kill)], deletion)
-    only = [parse("lost:create:configmaps:default/:1")]
-    result = Sweep(scenario, 1, RunTimeouts(settle_s=0.5, recover_s=0.5), recover_s=0.5, only=only).run()
-    assert runs > 7
-    assert result.is_complete
-    assert [found.disturbance for found in result.findings] == only
+def outcome(phase: str = "Running", **status: Any) -> RunOutcome:
+    return RunOutcome(phases=[[website(phase=phase, **status)], []], steps=["apply web"], requests=[CREATE], hits=1)
+
+
+def broken_by_delay(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+    return outcome("Publishing" if disturbance == SLOW else "Running")
 
 
 class InstantPool:
-    """Runs each scenario at once, with a result that depends only on the disturbance."""
+    """Makes each run at once, by asking a function for its outcome."""
 
-    def submit(self, task: Any, *, is_urgent: bool = False) -> "Future[RunOutcome]":
+    def __init__(self, program: Program) -> None:
+        self._program = program
+        self.runs: list[Disturbance | None] = []
+
+    def submit(self, task: Any) -> "Future[RunOutcome]":
         future: Future[RunOutcome] = Future()
-        future.set_result(outcome("Pending" if is_slow(task) else "Running"))
+        self.runs.append(task.keywords.get("disturbance"))
+        try:
+            future.set_result(self._program(self.runs[-1], task.keywords["timeouts"]))
+        except TimeoutError as error:
+            future.set_exception(error)
         return future
 
 
-def is_slow(task: Any) -> bool:
-    disturbance = task.keywords.get("disturbance")
-    return disturbance is not None and disturbance.kind == "slow"
+def swept(program: Program | InstantPool, **settings: Any) -> SweepResult:
+    pool: Any = program if isinstance(program, InstantPool) else InstantPool(program)
+    return Sweep(Scenario([], []), **settings).run_with(pool)
 
 
-def outcome(phase: str) -> RunOutcome:
-    website = {"kind": "Website", "metadata": {"name": "web"}, "status": {"phase": phase}}
-    return RunOutcome(phases=[[website], []], hits=1)
+def sentences(result: SweepResult) -> list[str]:
+    return [each.sentence for each in result.findings]
 
 
-def disturb(report: Callable[[str], None]) -> Any:
-    planned = [parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost")]
-    runs = [outcome("Running")] * 5
-    return Sweep(Scenario([], []), report=report)._disturb(InstantPool(), Baseline(runs), runs, planned)  # type: ignore[arg-type]
+def test_a_program_that_works_is_green_and_its_end_is_described() -> None:
+    result = swept(lambda *_: outcome())
+    assert result.is_complete
+    assert report(result).splitlines() == [
+        "An undisturbed run ends in this way:",
+        "  after `apply web`: Website web: Running; 1 Website",
+        "  after the deletion: nothing is left",
+        "",
+        f"{PLANNED} disturbances in 0 s: no findings",
+    ]
 
 
-def test_an_interrupted_sweep_returns_its_findings() -> None:
-    def interrupt(line: str) -> None:
+def stuck(*_: object) -> RunOutcome:
+    run, left = outcome(), website()
+    left["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["example.com/cleanup"]}
+    run.phases[1] = [left]
+    return run
+
+
+def looping(*_: object) -> RunOutcome:
+    values = [json.dumps(website(count=number)).encode() for number in range(9)]
+    changes = [StoreChange("web", value, False, number, 0.0) for number, value in enumerate(values)]
+    return replace(outcome(), phases=[[website()]], unsettled_changes=changes, writers={1: "the program", 2: "alice"})
+
+
+@pytest.mark.parametrize(
+    ("run", "effect"),
+    [
+        (stuck(), "Website web stays in deletion, with the finalizer example.com/cleanup"),
+        (
+            replace(outcome(), refused={0: [LoggedRequest("create", "jobs", "team", "", code=403, message="no")]}),
+            "`create jobs in team` is refused again and again: 403 no",
+        ),
+        (replace(outcome(), exit_codes=[2] * 4), "the program ends again and again, with the exit code 2"),
+        (
+            replace(outcome(""), errors={0: ["ERROR no label"]}),
+            "the program logs an error again and again: ERROR no label",
+        ),
+        (looping(), "the changes of Website web never end: changes of `status.count` by alice and the program"),
+    ],
+)
+def test_what_is_wrong_without_a_comparison_is_a_finding(run: RunOutcome, effect: str) -> None:
+    pool = InstantPool(lambda *_: run)
+    assert sentences(swept(pool)) == [f"Without any disturbance, {effect}."]
+    assert not any(pool.runs)
+
+
+def test_a_program_that_only_needs_more_time_has_no_finding() -> None:
+    result = swept(lambda _, timeouts: outcome() if timeouts.recover_s == 90 or timeouts.is_brief else stuck())
+    assert (result.findings, result.disturbances, result.is_complete) == ([], PLANNED, True)
+
+
+def test_errors_of_a_program_whose_resources_are_ready_are_only_shown() -> None:
+    result = swept(lambda *_: replace(outcome(), errors={0: ["ERROR no telemetry"]}))
+    assert (result.findings, result.undisturbed[-1]) == ([], "logged again and again: ERROR no telemetry")
+
+
+def test_a_program_that_waits_for_its_simulated_pods_is_not_green() -> None:
+    run = replace(outcome("Creating"), errors={0: ["ERROR dial tcp db-0.db:5432: connection refused"]})
+    run.phases[0].append({"kind": "Pod", "metadata": {"name": "db-0"}})
+    result = swept(lambda *_: run)
+    ((name, reason),) = result.not_tried
+    assert (result.findings, result.disturbances, name) == ([], PLANNED, "waiting")
+    assert "db-0.db:5432" in reason
+    assert "--engine process" in reason
+    assert swept(lambda *_: run, exemptions=Exemptions(accepted={name: "tested elsewhere"})).is_complete
+
+
+def test_a_resource_that_does_not_become_ready_is_not_green() -> None:
+    result = swept(lambda *_: outcome("", conditions=[{"type": "Ready", "status": "False", "message": "no quorum"}]))
+    assert "Website web does not become ready: Ready=False (no quorum)" in result.not_tried[0].reason
+
+
+@pytest.mark.parametrize("requests", [[CREATE], []], ids=["missed", "never made"])
+def test_a_sweep_that_disturbs_nothing_is_not_green(requests: list[LoggedRequest]) -> None:
+    result = swept(lambda disturbance, _: replace(outcome(), hits=0, requests=requests) if disturbance else outcome())
+    assert not result.is_complete
+    assert len(result.not_tried if requests else result.without_effect) == PLANNED
+    assert LOST.id in report(result)
+
+
+def test_a_program_without_writes_is_not_green() -> None:
+    assert not swept(lambda *_: replace(outcome(), requests=[])).is_complete
+
+
+def test_a_request_that_is_not_reached_is_tried_again_and_then_listed() -> None:
+    def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        is_missed = disturbance == LOST or (disturbance == SLOW and timeouts.is_brief)
+        return replace(outcome(), hits=0, requests=[]) if is_missed else outcome()
+
+    result = swept(program)
+    assert ([name for name, _ in result.without_effect], result.disturbances) == ([LOST.id], PLANNED - 1)
+    assert result.is_complete
+
+
+def test_harmless_differences_are_listed_apart_and_not_repeated() -> None:
+    pool = InstantPool(lambda disturbance, _: outcome(retries=int(disturbance in (SLOW, LOST))))
+    result = swept(pool)
+    assert (result.findings, [(each.disturbance, each.alike) for each in result.harmless]) == ([], [(SLOW, [LOST])])
+    assert pool.runs.count(SLOW) == 1
+
+
+def test_accepted_findings_are_not_repeated_and_obsolete_ones_are_reported() -> None:
+    assert [each.id for each in swept(broken_by_delay).findings] == [STUCK_PHASE]
+    pool, exemptions = InstantPool(broken_by_delay), Exemptions(accepted={STUCK_PHASE: "known", "crashed": "old"})
+    result = swept(pool, exemptions=exemptions)
+    assert (result.findings, result.obsolete, pool.runs.count(SLOW)) == ([], ["crashed"], 1)
+    assert [(found.disturbance, reason) for found, reason in result.accepted] == [(SLOW, "known")]
+    assert not swept(broken_by_delay, exemptions=exemptions, kinds=["lost"]).obsolete
+
+
+def test_an_accepted_problem_of_undisturbed_runs_is_not_waited_for() -> None:
+    pool = InstantPool(stuck)
+    result = swept(pool, exemptions=Exemptions(accepted={"stuck:Website:default/web": "known"}))
+    assert (result.findings, result.disturbances, pool.runs.count(None)) == ([], PLANNED, 5)
+
+
+def test_an_ignored_field_is_not_compared() -> None:
+    result = swept(broken_by_delay, exemptions=Exemptions(["Website:status"]))
+    assert (result.findings, result.harmless) == ([], [])
+
+
+def test_harm_behind_a_slow_recovery_is_found() -> None:
+    def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        if disturbance != LOST:
+            return outcome()
+        return replace(outcome(), phases=[[]]) if timeouts.is_brief else stuck()
+
+    assert [each.id for each in swept(program).findings] == ["left:Website:default/web"]
+
+
+def test_shards_share_the_disturbances() -> None:
+    pools = [InstantPool(broken_by_delay) for _ in range(3)]
+    results = [swept(pool, shard=Shard(number, 3)) for number, pool in enumerate(pools, 1)]
+    assert (
+        sum(each.disturbances for each in results)
+        == len({each for pool in pools for each in pool.runs if each})
+        == PLANNED
+    )
+
+
+def test_a_budget_begins_with_the_likeliest_disturbances_and_reports_the_rest() -> None:
+    pool = InstantPool(lambda *_: outcome())
+    swept(pool, budget_s=3600)
+    assert [each.kind for each in pool.runs if each][:3] == ["error", "lost", "killed"]
+    result = swept(broken_by_delay, budget_s=0)
+    assert (len(result.over_budget), result.is_complete) == (PLANNED, False)
+
+
+@pytest.mark.parametrize(
+    ("error", "text"), [(KeyboardInterrupt(), ""), (ValueError("unexpected"), "ValueError: unexpected")]
+)
+def test_a_sweep_that_ends_early_keeps_its_findings(error: BaseException, text: str) -> None:
+    def end(line: str) -> None:
         if line.startswith("Confirmed"):
-            raise KeyboardInterrupt
+            raise error
 
-    result = disturb(interrupt)
-    assert (result.is_interrupted, result.planned, len(result.findings)) == (True, 2, 1)
-    assert not disturb(print).is_interrupted
-
-
-class FailingPool(InstantPool):
-    """The runs of some disturbances fail: all of them, or only the repetitions."""
-
-    def __init__(self, kind: str, *, is_repetition: bool = False) -> None:
-        self._kind, self._is_repetition = kind, is_repetition
-
-    def submit(self, task: Any, *, is_urgent: bool = False) -> "Future[RunOutcome]":
-        disturbance = task.keywords.get("disturbance")
-        if disturbance and disturbance.kind == self._kind and is_urgent >= self._is_repetition:
-            future: Future[RunOutcome] = Future()
-            future.set_exception(TimeoutError("the store is busy"))
-            return future
-        return super().submit(task)
+    result = swept(broken_by_delay, report=end)
+    assert (result.is_interrupted, result.error, result.is_complete) == (not text, text, False)
+    assert len(result.findings) == 1
 
 
-@pytest.mark.parametrize(("failing", "is_repetition", "findings"), [("lost", False, 1), ("slow", True, 0)])
-def test_a_failed_run_costs_only_its_disturbance(failing: str, is_repetition: bool, findings: int) -> None:
-    pool: Any = FailingPool(failing, is_repetition=is_repetition)
-    only = [parse(f"{kind}:create:services:default/web:1") for kind in ("lost", "slow")]
-    result = Sweep(Scenario([], []), only=only)._run(pool)
-    assert result.not_tried == [(f"{failing}:create:services:default/web:1", "TimeoutError: the store is busy")]
+@pytest.mark.parametrize(("failing", "is_repetition", "findings"), [(LOST, False, 1), (SLOW, True, 0)])
+def test_a_failed_run_costs_only_its_disturbance(failing: Disturbance, is_repetition: bool, findings: int) -> None:
+    def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        if disturbance == failing and not (is_repetition and timeouts.is_brief):
+            raise TimeoutError("the store is busy")
+        return broken_by_delay(disturbance, timeouts)
+
+    result = swept(program)
+    assert result.not_tried == [(failing.id, "the test clusters failed repeatedly: TimeoutError: the store is busy")]
     assert len(result.findings) == findings
-    assert parse(result.not_tried[0].name) not in result.judged
+    assert failing not in result.judged
 
 
 def test_single_undisturbed_runs_may_fail() -> None:
-    class UnreliablePool(InstantPool):
-        """Some of the first runs fail."""
+    def failing_at_first(count: int) -> Program:
+        failures = iter(range(1, count + 1))
 
-        def __init__(self, failing: int) -> None:
-            self.failing = failing
+        def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+            if next(failures, None):
+                raise TimeoutError("the store is busy")
+            return broken_by_delay(disturbance, timeouts)
 
-        def submit(self, task: Any, *, is_urgent: bool = False) -> "Future[RunOutcome]":
-            self.failing -= 1
-            future: Future[RunOutcome] = Future()
-            future.set_exception(TimeoutError("the store is busy"))
-            return future if self.failing >= 0 else super().submit(task)
+        return program
 
-    sweep = Sweep(Scenario([], []), only=[parse("slow:create:services:default/web:1")])
-    assert sweep._run(UnreliablePool(2)).findings  # type: ignore[arg-type]
+    assert swept(failing_at_first(2)).findings
     with pytest.raises(SweepError, match="fail repeatedly without a disturbance: TimeoutError: the store is busy"):
-        sweep._run(UnreliablePool(3))  # type: ignore[arg-type]
-
-
-def test_an_unexpected_error_leaves_the_findings() -> None:
-    def fail(line: str) -> None:
-        if line.startswith("Confirmed"):
-            raise ValueError("unexpected")
-
-    result = disturb(fail)
-    assert (result.error, result.is_complete, len(result.findings)) == ("ValueError: unexpected", False, 1)
+        swept(failing_at_first(3))
 
 
 def test_a_missing_program_is_an_error_before_any_cluster_starts() -> None:
@@ -157,56 +265,30 @@ def test_a_missing_program_is_an_error_before_any_cluster_starts() -> None:
 
 
 def test_single_disturbances_are_repeated_whatever_their_kind() -> None:
-    only = [parse("slow:create:services:default/web:1")]
-    result = Sweep(Scenario([], []), only=only, kinds=["lost"])._run(InstantPool())  # type: ignore[arg-type]
-    assert result.tried == 1
+    assert swept(broken_by_delay, only=[SLOW], kinds=["lost"]).tried == 1
 
 
 def test_a_race_is_found_without_a_disturbance() -> None:
-    class RacePool(InstantPool):
-        """In every second run, the program does not create its pod."""
+    def program(*_: object) -> RunOutcome:
+        run = outcome()
+        if sum(each is None for each in pool.runs) % 2:
+            run.phases[0].append({"kind": "Pod", "metadata": {"name": "web"}})
+        return run
 
-        runs = 0
-
-        def submit(self, task: Any, *, is_urgent: bool = False) -> "Future[RunOutcome]":
-            self.runs += 1
-            result = outcome("Running")
-            if self.runs % 2:
-                result.phases[0].append({"kind": "Pod", "metadata": {"name": "web"}})
-            future: Future[RunOutcome] = Future()
-            future.set_result(result)
-            return future
-
-    only = [parse("slow:create:services:default/web:1")]
-    (found,) = Sweep(Scenario([], []), only=only)._run(RacePool()).findings  # type: ignore[arg-type]
-    assert found.sentence == "Without any disturbance, in 2 of 5 runs no Pod web is ever created."
+    pool = InstantPool(program)
+    assert sentences(swept(pool, only=[SLOW])) == [
+        "Without any disturbance, in 2 of 5 runs no Pod web is ever created."
+    ]
 
 
 def test_runs_without_a_common_write_are_an_error() -> None:
-    class BusyPool(InstantPool):
-        """In every second run, the program has not started in time."""
-
-        runs = 0
-
-        def submit(self, task: Any, *, is_urgent: bool = False) -> "Future[RunOutcome]":
-            future = super().submit(task)
-            self.runs += 1
-            if self.runs % 2:
-                future.result().requests = [LoggedRequest("create", "pods", name="web", has_changed=True)]
-            return future
-
+    pool: InstantPool = InstantPool(lambda *_: replace(outcome(), requests=[CREATE] * (len(pool.runs) % 2)))
     with pytest.raises(SweepError, match="no write of the program in common"):
-        Sweep(Scenario([], []))._run(BusyPool())  # type: ignore[arg-type]
+        swept(pool)
 
 
 def test_the_writes_of_a_script_count_although_no_step_came_before_them() -> None:
-    create, read = LoggedRequest("create", "pods"), LoggedRequest("get", "pods")
-    runs = [RunOutcome(start_requests=[create, read], requests=[create]), RunOutcome(start_requests=[create, create])]
+    read = LoggedRequest("get", "pods")
+    runs = [RunOutcome(start_requests=[CREATE, read], requests=[CREATE]), RunOutcome(start_requests=[CREATE, CREATE])]
     assert usual_writes(runs) == "about 2 writes"
-    assert usual_writes([RunOutcome(requests=[create])]) == "1 write"
-
-
-def test_a_long_sweep_tells_how_far_it_is() -> None:
-    assert progress(40, 80, 45, 120) == "40 of 80 disturbances tried, about 2 min left"
-    assert progress(0, 80, 80, 120) == "0 of 80 disturbances tried"
-    assert progress(80, 80, 3, 120) == "all disturbances tried, 3 repetitions left"
+    assert usual_writes([RunOutcome(requests=[CREATE])]) == "1 write"

@@ -1,20 +1,30 @@
 """`minik8s sweep`: repeats a scenario with one disturbance at a time, and explains those that break a program."""
 
-import json
+import re
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 
 import click
 
 from minik8s.cli.options.extra_config import parse_flags
-from minik8s.cli.options.values import DURATION, errors_as_messages
+from minik8s.cli.options.values import DURATION, POSITIVE_DURATION, errors_as_messages
+from minik8s.cli.sweep_file import NAME as FILE_NAME
+from minik8s.cli.sweep_file import SweepFile, read_file
 from minik8s.cluster.records.cluster import ClusterError
 
 _INTERRUPTED = 130  # as shells report a program that was interrupted
 _INCOMPLETE = 3  # 2 is for wrong flags
 _EXISTING = click.Path(exists=True, path_type=Path)
+
+
+def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) -> tuple[int, int]:
+    match = re.fullmatch(r"([0-9]{1,4})/([0-9]{1,4})", text)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise click.BadParameter(f"{text!r} is not the number of a part, from 1, with the number of parts, such as 2/4")
+    return int(match[1]), int(match[2])
 
 
 @click.command()
@@ -118,8 +128,8 @@ _EXISTING = click.Path(exists=True, path_type=Path)
     type=click.Path(dir_okay=False, path_type=Path),
     metavar="FILE.html",
     help="Write an HTML page for each finding, which shows what happened in the cluster: FILE.html for the first one, "
-    "FILE-2.html for the second one and so on. Existing files are replaced. A finding that occurs without any "
-    "disturbance may get no page.  [default: only print the findings]",
+    "FILE-2.html for the second one and so on. FILE-undisturbed.html shows an undisturbed run. Existing "
+    "files are replaced.  [default: only print the findings]",
 )
 @click.option(
     "--extra-config",
@@ -131,9 +141,58 @@ _EXISTING = click.Path(exists=True, path_type=Path)
     "[default: none]",
 )
 @click.option(
+    "--ignore",
+    multiple=True,
+    metavar="KIND[:FIELD]",
+    help="Do not compare the objects of this kind, or this field of them with all below it, such as "
+    "Website:status.lastSync. `*` stands for any text. May be repeated.  [default: compare all]",
+)
+@click.option(
+    "--budget",
+    "budget_s",
+    type=POSITIVE_DURATION,
+    help="End the sweep this long after its start, and print what is left. The likeliest disturbances come first. The "
+    "undisturbed runs are always completed.  [default: try all disturbances]",
+)
+@click.option(
+    "--shard",
+    metavar="NUMBER/SHARDS",
+    callback=_parse_shard,
+    default="1/1",
+    help="Try only one part of the disturbances, such as 2/4, so that the jobs of a CI can share a sweep.  "
+    "[default: try all]",
+)
+@click.option(
+    "--config",
+    "file",
+    type=click.Path(dir_okay=False, path_type=Path),
+    is_eager=True,
+    callback=read_file,
+    help="File with defaults for the flags of the scenario and for PROGRAM, and with the accepted findings. Its paths "
+    f"are relative to the working directory.  [default: {FILE_NAME}, if it exists]",
+)
+@click.option(
+    "--save",
+    is_flag=True,
+    help="Write the flags of the scenario and PROGRAM into the file of --config, so that `minik8s sweep` alone "
+    "repeats this sweep.  [default: leave the file as it is]",
+)
+@click.option(
+    "--accept",
+    metavar="REASON",
+    help="As --save, and also add all findings of this sweep to the accepted ones, with this reason. They do not fail "
+    "later sweeps.  [default: accept nothing new]",
+)
+@click.option(
+    "--junit",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE.xml",
+    help="Write the result as JUnit XML, with a test case for each disturbance.  [default: write no such file]",
+)
+@click.option(
     "--json", "is_json", is_flag=True, help="Print the result as one JSON document.  [default: print it as text]"
 )
-@click.argument("program", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.argument("program", nargs=-1, type=click.UNPROCESSED)
 def command(
     crds: Sequence[Path],
     given: Sequence[Path],
@@ -149,6 +208,13 @@ def command(
     engine: str,
     extra_config: dict[str, str] | None,
     report: Path | None,
+    ignore: Sequence[str],
+    budget_s: float | None,
+    shard: tuple[int, int],
+    file: SweepFile,
+    save: bool,
+    accept: str | None,
+    junit: Path | None,
     is_json: bool,
     program: Sequence[str],
 ) -> None:
@@ -163,23 +229,32 @@ def command(
 
     PROGRAM finds its cluster through $KUBECONFIG. In its arguments, {kubeconfig} is the path of that file, and each
     {port} a free port. Separate several programs by `--`. A script that creates objects itself needs no --apply.
-    The exit code is 1 if the sweep finds something, 3 if it could not try everything, and 130 if it was interrupted.
-    It always prints what it has found.
+    The exit code is 1 if the sweep finds something that does harm, 3 if it could not try everything or disturbed
+    nothing, and 130 if it was interrupted. It always prints what it has found.
     """
-    from minik8s.cli.sweep_pages import SweepPages
+    from minik8s.cli.sweep_output import SweepOutput, secrets_in
     from minik8s.cluster.startup.waiting import StartupError  # imported late, because it loads gRPC
     from minik8s.sweep import known_findings
-    from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, parse
+    from minik8s.sweep.disturbances.classes import ALL_KINDS, parse
+    from minik8s.sweep.disturbances.disturbance import CHANGED
+    from minik8s.sweep.observation.differences import Exemptions
+    from minik8s.sweep.reports.pages import record_timeline
     from minik8s.sweep.setup.scenario import Scenario, manifests, wait
     from minik8s.sweep.sweep import Sweep, SweepError
-    from minik8s.sweep.verdict.findings import text
-    from minik8s.sweep.verdict.results import as_json as result_as_json
-    from minik8s.sweep.verdict.results import summary
+    from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
     with errors_as_messages(ClusterError, KubectlError, StartupError, SweepError, ValueError, OSError):
-        if unknown := {*kinds} - {*KINDS, CHANGED}:
-            raise ValueError(f"unknown kind of disturbance {min(unknown)!r}; supported: {', '.join([*KINDS, CHANGED])}")
+        if file.path.exists():
+            click.echo(f"using {file.path}", err=True)
+        elif file.is_named and not (save or accept):
+            raise ValueError(f"there is no file {file.path}; --save writes it")
+        if accept is not None and not accept.strip():
+            raise ValueError("--accept needs the reason why the findings are acceptable")
+        if not program:
+            raise click.UsageError(f"Missing argument 'PROGRAM...', which is not in {file.path} either.")
+        if unknown := {*kinds} - {*ALL_KINDS}:
+            raise ValueError(f"unknown kind of disturbance {min(unknown)!r}; supported: {', '.join(ALL_KINDS)}")
         if CHANGED in kinds and not (has_changes or only):
             raise ValueError(f"--kinds {CHANGED} needs --changes")
         steps, deletion = manifests([*filter(None, [applied]), *then], namespace)
@@ -193,10 +268,9 @@ def command(
             engine=engine,
             extra_config=extra_config or {},
         )
-        file = known_findings.file_for(scenario)
+        known = known_findings.file_for(scenario)
         if report:
-            pages = SweepPages(report)
-            scenario = replace(scenario, on_unexpected=pages.add)
+            scenario = replace(scenario, on_unexpected=record_timeline)
         sweep = Sweep(
             scenario,
             clusters,
@@ -204,27 +278,28 @@ def command(
             has_changes=has_changes,
             only=[*map(parse, only)],
             kinds=kinds,
-            first=known_findings.load(file),
+            first=known_findings.load(known),
+            exemptions=Exemptions(ignore, file.accepted),
+            budget_s=budget_s or inf,
+            shard=Shard(*shard),
+            secrets=secrets_in([*given, *filter(None, [applied]), *then]),
             report=lambda line: click.echo(line, err=True),
         )
+        if save:
+            file.save(click.get_current_context())
+            click.echo(f"wrote {file.path}", err=True)
         try:
             result = sweep.run()
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)
             sys.exit(_INTERRUPTED)
-        if problem := known_findings.remember(file, result, sweep.first):
+        if problem := known_findings.remember(known, result, sweep.first):
             click.echo(problem, err=True)
-    line = ["minik8s", *sys.argv[1:]]
-    if is_json:
-        click.echo(json.dumps(result_as_json(result, line), indent=2, ensure_ascii=False))
-    else:
-        for number, each in enumerate(result.findings, 1):
-            click.echo(f"{text(each, number, line)}\n")
-        click.echo("\n".join(summary(result)))
-    if report:  # At last: if the pages cannot be written, the findings are printed nevertheless.
-        with errors_as_messages():
-            for page in pages.write(result.findings, line):
-                click.echo(f"report: {page}", err=True)
+    output = SweepOutput(result, ["minik8s", *sys.argv[1:]], sweep.secrets)
+    output.print(is_json=is_json)
+    with errors_as_messages():  # At last: if a file cannot be written, the findings are printed nevertheless.
+        output.write(junit, report)
+        output.accept(file, accept)
     if result.is_interrupted:
         sys.exit(_INTERRUPTED)
     sys.exit(bool(result.findings) if result.is_complete else _INCOMPLETE)

@@ -3,17 +3,17 @@
 import functools
 import inspect
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.api.duration import duration_s
 from minik8s.sweep import known_findings
-from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.reports.text import report
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.sweep import Sweep
-from minik8s.sweep.verdict.findings import text
-from minik8s.sweep.verdict.results import summary
 
 if TYPE_CHECKING:
     from minik8s.testing.fault_injection import FaultInjection
@@ -29,6 +29,8 @@ def sweep(
     clusters: int = 8,
     recover: str = "90s",
     only: str | Sequence[str] = (),
+    ignore: str | Sequence[str] = (),
+    accepted: Mapping[str, str] | None = None,
 ) -> Callable[[Test], Test]:
     """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
 
@@ -38,8 +40,10 @@ def sweep(
         cluster.wait("configmap/home-page", "create")
 
     The test gets a small cluster in which the program runs. Its assertions count, and so do the objects at the end:
-    they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them.
+    they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
+    is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
     """
+    exemptions = Exemptions([ignore] if isinstance(ignore, str) else ignore, accepted or {})
 
     def decorate(test: Test) -> Test:
         @functools.wraps(test)
@@ -59,24 +63,26 @@ def sweep(
             scenario = Scenario(lines, [(name, step)], (), _paths(crds), _paths(given), engine=engine)
             file, wanted = known_findings.file_for(scenario), [only] if isinstance(only, str) else only
             known = known_findings.load(file)
-            result = Sweep(
+            sweep = Sweep(
                 scenario,
                 clusters,
                 recover_s=duration_s(recover),
                 only=[*map(parse, wanted)],
                 first=known,
                 report=print,
-            ).run()
+                exemptions=exemptions,
+            )
+            result = sweep.run()
             if problem := known_findings.remember(file, result, known):
                 warnings.warn(problem, stacklevel=2)
+            text = sweep.secrets.text(report(result))
             if result.findings:
-                reports = [text(each, number) for number, each in enumerate(result.findings, 1)]
-                title, end = "the sweep has found disturbances that break the program", "\n".join(summary(result))
-                raise AssertionError("\n\n".join([title, *reports, end]))
+                raise AssertionError(f"the sweep has found what breaks the program\n\n{text}")
             if result.is_interrupted:
                 raise KeyboardInterrupt
             if not result.is_complete:
-                raise AssertionError("\n".join(["the sweep is incomplete", *summary(result)]))
+                raise AssertionError(f"the sweep is incomplete\n\n{text}")
+            print(text)  # noqa: T201
 
         parameters = [*inspect.signature(test).parameters.values()]
         swept.__signature__ = inspect.Signature(parameters[1:])  # type: ignore[attr-defined]

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from minik8s.cluster.records.cluster import default_data_directory
-from minik8s.sweep.disturbances.disturbance import Disturbance, parse
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.verdict.results import SweepResult
 

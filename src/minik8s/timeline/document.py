@@ -89,6 +89,13 @@ class ComponentState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     restarts: int = 0
 
 
+class Focus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The moment and the object that a page shows first. The page chooses what is None."""
+
+    at_ms: float | None = None
+    object: int | None = None  # the index of the object
+
+
 class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Everything that happened in a cluster from `start_ms` to `end_ms`."""
 
@@ -104,6 +111,7 @@ class Timeline(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     marks: list[Mark] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
+    focus: Focus | None = None
 
 
 def qualified(resource: str, api_version: str) -> str:

@@ -1,6 +1,6 @@
 """The timeline of a disturbed run shows each event once: the disturbance, and the ends and starts of the program."""
 
-from minik8s.sweep.disturbances.disturbance import parse
+from minik8s.sweep.disturbances.classes import parse
 from minik8s.sweep.observation.outcomes import ProgramEvent
 from minik8s.sweep.reports.page_timeline import with_program
 from minik8s.timeline.document import ApiRequest, Change, Mark, Timeline

@@ -4,7 +4,8 @@ from typing import Any
 
 from minik8s.sweep.disturbances.disturbance import Disturbance, Moment
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.verdict.findings import Finding, text
+from minik8s.sweep.reports.text import text
+from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.races import races, undisturbed_race
 
 
@@ -57,7 +58,7 @@ def test_an_object_that_most_disturbances_create_is_missing_in_undisturbed_runs(
         "1. Without any disturbance, in 4 of 5 runs no Pod report-* is ever created.",
         "   It depends on the timing: 6 disturbances have prevented it.",
     ]
-    assert text(race, 1).splitlines()[2:] == [
+    assert text(race, 1).splitlines()[2:-1] == [
         "   Differences from the runs with these disturbances:",
         "     Pod report-*: 1 → 0",
     ]

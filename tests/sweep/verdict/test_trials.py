@@ -1,8 +1,10 @@
 """Which disturbed runs are repeated, and what counts as a cause."""
 
-from minik8s.sweep.disturbances.disturbance import Disturbance, parse
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.objects import ObjectId
-from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.trials import Trials, effect_key, probability
 
 SLOW, LOST, KILLED = [parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost", "killed")]

@@ -7,7 +7,7 @@ import msgspec
 from minik8s.api.faults import Fault
 from minik8s.api.request_filter import RequestFilter, RequestSummary
 from minik8s.cluster.calls.request_log import LoggedRequest
-from minik8s.sweep.observation.objects import Names, usual
+from minik8s.sweep.observation.objects import Names, qualified, usual
 
 USER = "minik8s:sweep"
 """The users whose certificates the programs under test have begin with this. Then follows the program's number."""
@@ -128,12 +128,17 @@ class Moment(msgspec.Struct, frozen=True):
     is_at_start: bool = False  # before the scenario begins
 
     def __str__(self) -> str:
-        return f"{self.verb} {self.resource}{f' {self.name}' if self.name else ''}"
+        return f"{self.verb} {self.target}"
+
+    @property
+    def target(self) -> str:
+        """The resource with the name of the object."""
+        return f"{self.resource} {qualified(self.namespace, self.name)}".strip()
 
     @property
     def filter(self) -> RequestFilter:
-        """Selects this write, and its repetitions."""
-        return RequestFilter((self.verb,), (self.resource,), self.namespace, self.name, f"{USER}:*", "*")
+        """Selects this write, and its repetitions, among the requests of the programs."""
+        return RequestFilter((self.verb,), (self.resource,), self.namespace, self.name, user_agent="*")
 
 
 class Disturbance(msgspec.Struct, frozen=True):
@@ -165,25 +170,6 @@ class Disturbance(msgspec.Struct, frozen=True):
         if self.kind == RESTARTED:
             meant = msgspec.structs.replace(meant, verbs=("list", "watch"))
         return msgspec.structs.replace(KINDS[self.kind][0], meant=meant, skip=self.moment.number - 1)
-
-
-def parse(text: str) -> Disturbance:
-    """Return the disturbance with this `id`. Raises ValueError."""
-    parts = text.split(":")
-    if parts[0] == CHANGED and len(parts) > 3 and "=" in text and "/" in parts[2]:
-        namespace, _, name = parts[2].partition("/")
-        return Disturbance(CHANGED, Moment("patch", parts[1], namespace, name, 1), text.split(":", 3)[3])
-    if len(parts) < 5 or parts[0] not in KINDS or not parts[-1].isdigit() or int(parts[-1]) < 1:
-        raise ValueError(f"{text!r} is not a disturbance such as lost:create:services:default/web:1")
-    kind, verb, resource, place, number = parts[0], parts[1], parts[2], ":".join(parts[3:-1]), int(parts[-1])
-    namespace, _, name = place.partition("/")
-    is_at_start = verb.startswith("start/")
-    found = Disturbance(kind, Moment(verb.removeprefix("start/"), resource, namespace, name, number, is_at_start))
-    try:
-        _ = found.fault  # Raises ValueError if the fault does not apply to the verb.
-    except ValueError as error:
-        raise ValueError(f"{text!r}: {error}") from None
-    return found
 
 
 def readiness(requests: Iterable[LoggedRequest]) -> frozenset[str]:

@@ -20,6 +20,7 @@ from minik8s.cluster.rewind import END, ROOT
 from minik8s.sweep.observation.objects import Document, is_compared
 
 _DELETED = 1
+_RECENT_BYTES = 300_000
 _SILENCE_S = 300.0
 """How long the store may give no sign of life: on a busy machine, it may have to wait for a CPU."""
 
@@ -138,6 +139,14 @@ class RequestLogReader:
     def watching(self) -> frozenset[str]:
         """The users who had open watches at the last call of `new`."""
         return frozenset(self._watches.values())
+
+    def writers(self) -> dict[int, str]:
+        """Return the users who have made the last revisions of the store, whatever their names."""
+        with contextlib.suppress(FileNotFoundError), self._path.open("rb") as log:
+            log.seek(max(0, self._path.stat().st_size - _RECENT_BYTES))
+            requests = [logged_request(json.loads(line)) for line in log.read().split(b"\n")[1:-1]]
+            return {revision: each.user for each in requests for revision in each.revisions}
+        return {}
 
     def new(self) -> list[LoggedRequest]:
         """Return the requests that were logged since the last call."""

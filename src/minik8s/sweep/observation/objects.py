@@ -1,7 +1,7 @@
 """Reduces the objects of a cluster to what two runs of the same scenario should have in common. Pure.
 
 Names with generated parts, times, addresses and counters differ between any two runs. What else differs between
-undisturbed runs is learned from them (`baseline`).
+undisturbed runs is learned from them (`outcomes`).
 """
 
 import json
@@ -89,6 +89,8 @@ def fields(document: Document, comparable_key: Callable[[str, str], str] = _same
     metadata = {name: value for name, value in document.get("metadata", {}).items() if name in _METADATA}
     if "deletionTimestamp" in metadata:
         metadata["deletionTimestamp"] = "set"
+    if finalizers := metadata.get("finalizers"):
+        metadata["finalizers"] = sorted(finalizers)
     if owners := metadata.get("ownerReferences"):
         metadata["ownerReferences"] = [{"kind": each["kind"]} for each in owners]
     rest = {name: value for name, value in document.items() if name not in ("metadata", "kind", "apiVersion")}
@@ -107,6 +109,9 @@ def _flat(value: Any, path: str, comparable_key: Callable[[str, str], str]) -> I
                 yield from _flat(part, f"{path}.{key}" if path else key, comparable_key)
     elif isinstance(value, list) and value:
         for name, part in _named(value):
+            if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
+                # Programs often write a condition only when it is true for the first time.
+                part = {} if part["status"] == "False" else {key: part[key] for key in part if key != "type"}
             yield from _flat(part, f"{path}[{comparable_key(path, name)}]", comparable_key)
     elif not (isinstance(value, str) and _TIME.match(value)) and value not in ({}, [], None, ""):
         yield path, json.dumps(value, ensure_ascii=False)
@@ -200,7 +205,14 @@ class ObjectId(tuple[str, str, str]):
         return self[2]
 
     def __str__(self) -> str:
-        return f"{self[0]} {self[2]}"
+        return f"{self[0]} {qualified(self[1], self[2])}".strip()
+
+
+def qualified(namespace: str, name: str) -> str:
+    """Return a name with its namespace, unless that is `default`."""
+    if namespace in ("", "default"):
+        return name
+    return f"{namespace}/{name}" if name else f"in {namespace}"
 
 
 def object_id(document: Document, names: Names) -> ObjectId:

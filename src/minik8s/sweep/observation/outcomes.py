@@ -13,12 +13,13 @@ import msgspec
 
 from minik8s.cluster.calls.request_log import LoggedRequest
 from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.loops import loops
 from minik8s.sweep.observation.objects import (
     Document,
     Fields,
     Names,
     ObjectId,
-    is_compared,
     most_common,
     object_id,
     state,
@@ -29,8 +30,6 @@ _KEPT_KINDS = frozenset(("Secret", "PersistentVolumeClaim", "PersistentVolume", 
 """Kinds whose objects lose data or addresses if they are deleted and created again."""
 _EXITS = 2
 """A program that ends more often than this in one run does not recover."""
-_ENDLESS_WRITES = 5
-"""From this many changes of an object after everything else has settled, its writes never end."""
 
 
 class ProgramEvent(NamedTuple):
@@ -41,12 +40,27 @@ class ProgramEvent(NamedTuple):
     text: str
 
 
+class StepEnd(NamedTuple):
+    """The state of a run after one of its steps."""
+
+    phase: int  # the number of the step, from 0
+    steps_left: int  # 0 after the deletion
+    documents: Sequence[Document]
+    refused: Sequence[LoggedRequest] = ()  # the requests that are still refused
+    errors: Sequence[str] = ()  # the errors that are still logged
+
+
 @dataclass
 class RunOutcome:
     """The result of one run of a scenario: objects after each step, requests, changes, exit codes and logs."""
 
     phases: list[list[Document]] = field(default_factory=list)
     """The objects at the end of each step, and at last after the deletion."""
+    steps: Sequence[str] = ()
+    """The names of the scenario's steps, without the deletion. A run that goes wrong can end before the last one."""
+    refused: dict[int, list[LoggedRequest]] = field(default_factory=dict)
+    errors: dict[int, list[str]] = field(default_factory=dict)
+    """For each step, the requests that were still refused at its end, and the errors that were still logged."""
     requests: list[LoggedRequest] = field(default_factory=list)
     """The requests of the programs during the scenario."""
     start_requests: list[LoggedRequest] = field(default_factory=list)
@@ -60,25 +74,27 @@ class RunOutcome:
     """The resources of all objects that have changed."""
     unsettled_changes: list[StoreChange] = field(default_factory=list)
     """The last changes of a run that did not settle."""
+    writers: dict[int, str] = field(default_factory=dict)
+    """Who has made these changes, by their revisions."""
     ended: frozenset[int] = frozenset()
     """The numbers of the programs that have ended with the exit code 0, as scripts do."""
     exit_codes: list[int] = field(default_factory=list)
     """The exit codes of programs that ended by themselves."""
     program_events: list[ProgramEvent] = field(default_factory=list)
     log: list[str] = field(default_factory=list)
+    """The last lines that the programs have printed in this run."""
+    error_log: list[str] = field(default_factory=list)
+    """The first line of each error that they have printed."""
     failure: str = ""
     """The message of a failed assertion of the user's test."""
+    lasted_s: float = 0.0
+    timeline: bytes = b""
+    """The document for a page about the run, if pages are wanted."""
 
-
-class Difference(msgspec.Struct, frozen=True):
-    """One difference between the result of a disturbed run and the results of undisturbed runs."""
-
-    kind: str  # missing, extra, created, changed, left, recreated, endless, crashed, failed
-    phase: int = 0
-    object: ObjectId = ObjectId(("", "", ""))
-    path: str = ""
-    expected: str = ""
-    actual: str = ""
+    def step_end(self, phase: int) -> StepEnd:
+        """Return the state after a step."""
+        left = (len(self.steps) or len(self.phases) - 1) - phase
+        return StepEnd(phase, left, self.phases[phase], self.refused.get(phase, ()), self.errors.get(phase, ()))
 
 
 class Baseline:
@@ -87,17 +103,20 @@ class Baseline:
     What most runs have in common is usual. What differs from run to run, such as generated values, is ignored.
     """
 
-    def __init__(self, runs: Sequence[RunOutcome], *, is_complete: bool = False) -> None:
+    def __init__(
+        self, runs: Sequence[RunOutcome], exemptions: Exemptions | None = None, *, is_complete: bool = False
+    ) -> None:
         """`is_complete`: where the runs disagree about the number of objects, expect all that any run has created.
 
         Otherwise, such objects are ignored.
         """
+        self.exemptions = exemptions or Exemptions()
         self._is_complete, self._phases = is_complete, max(len(run.phases) for run in runs)
         self.names = Names([[*_all_names(run)] for run in runs], [[*chain(*run.phases)] for run in runs])
         self.readiness = frozenset(usual([run.readiness for run in runs]))
         self.scripts = frozenset(usual([run.ended for run in runs]))
         """The numbers of the programs that end by themselves."""
-        self.endless_changes = sorted(usual([endless_changes(run, self.names) for run in runs]))
+        self.endless_changes = usual([[each.object for each in endless_changes(run, self.names)] for run in runs])
         """The objects whose changes never end, even without a disturbance."""
         self._exits = _middle([len(run.exit_codes) for run in runs])
         recreated = [recreations(run.changes, self.names) for run in runs]
@@ -145,11 +164,9 @@ class Baseline:
             found += self.phase_differences(phase, documents)
         extra = recreations(run.changes, self.names) - self._recreated
         found += [Difference("recreated", object=each) for each in extra]
-        found += [
-            Difference("endless", object=each)
-            for each in endless_changes(run, self.names)
-            if each not in self.endless_changes
-        ]
+        found = [each for each in found if not self.exemptions.is_ignored(each)]
+        if endless := [each for each in endless_changes(run, self.names) if each.object not in self.endless_changes]:
+            return endless  # The other differences depend on the moment at which the run was ended.
         # A script can only react to a refused request by an exit code, once for each.
         if len(run.exit_codes) > self._exits + _EXITS + run.hits:
             found.append(Difference("crashed", actual=str(run.exit_codes[-1])))
@@ -162,10 +179,13 @@ class Baseline:
             Difference("created", min(one.phase for one in found), each, expected=str(usual_count), actual=str(count))
             for each, count in creations(run.changes, self.names).items()
             if each not in counted and (usual_count := self._created.get(each)) and count > usual_count
+            if not self.exemptions.is_ignored(Difference("created", object=each))
         ]
 
     def phase_differences(self, phase: int, documents: Sequence[Document]) -> list[Difference]:
         """Return how the objects at the end of a step differ from those of the undisturbed runs."""
+        if phase >= len(self.phases):  # The undisturbed runs have ended before this step.
+            return []
         expected, actual = self.phases[phase], state(documents, self.names)
         is_last = phase == len(self.phases) - 1
         found = []
@@ -188,7 +208,7 @@ class Baseline:
                     for path in dict.fromkeys([*before, *after])
                     if before.get(path) != after.get(path)
                 ]
-        return found
+        return [each for each in found if not self.exemptions.is_ignored(each)]
 
     def _visible(self, phase: int, each: ObjectId, one: Fields) -> Fields:
         if (phase, each) in self._only_counted:
@@ -225,13 +245,6 @@ def recreations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectI
     return found
 
 
-def endless_changes(run: RunOutcome, names: Names) -> list[ObjectId]:
+def endless_changes(run: RunOutcome, names: Names) -> list[Difference]:
     """Return the objects whose writes did not end."""
-    contents: dict[str, list[Fields]] = {}
-    ids: dict[str, ObjectId] = {}
-    for change in run.unsettled_changes:
-        if change.value and is_compared(change.key):
-            document: Document = msgspec.json.decode(change.value)
-            contents.setdefault(change.key, []).append(names.fields(document))
-            ids[change.key] = object_id(document, names)
-    return [ids[key] for key, alike in contents.items() if len(alike) >= _ENDLESS_WRITES]
+    return loops(run.unsettled_changes, run.writers, names, max(len(run.phases) - 1, 0))

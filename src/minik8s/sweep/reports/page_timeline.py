@@ -1,16 +1,19 @@
 """Completes the timeline of a disturbed run with what happened to the program under test. Pure."""
 
 from collections.abc import Sequence
+from fnmatch import fnmatchcase
 
 from msgspec.structs import replace
 
-from minik8s.sweep.disturbances.disturbance import CHANGED, KILLS, USER, Disturbance
+from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.disturbance import CHANGED, KILLS, Disturbance
+from minik8s.sweep.observation.objects import ObjectId
 from minik8s.sweep.observation.outcomes import ProgramEvent
-from minik8s.sweep.verdict.findings import cause
-from minik8s.timeline.document import Mark, Timeline
+from minik8s.timeline.document import Focus, Mark, Timeline
 
 PROGRAM = "program"
 """The component of the marks about the program under test."""
+_AFTER_MS = 1000.0
 
 
 def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]) -> Timeline:
@@ -20,7 +23,7 @@ def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Se
     """
     marks = [Mark(at_ms=each.at_s * 1000, type=each.type, component=PROGRAM, text=each.text) for each in events]
     requests = list(timeline.requests)
-    hit = next((index for index, each in enumerate(requests) if each.fault and each.user.startswith(USER)), None)
+    hit = next((index for index, each in enumerate(requests) if each.fault), None)
     is_shown = hit is not None
     killed = next((index for index, each in enumerate(marks) if each.type == "fault"), None)
     if disturbance and disturbance.kind in KILLS and killed is not None:
@@ -37,6 +40,34 @@ def with_program(timeline: Timeline, disturbance: Disturbance | None, events: Se
         elif not is_shown:  # Watches are not among the requests.
             marks.append(replace(mark, text=cause(disturbance).replace("`", "")))
     return replace(timeline, requests=requests, marks=sorted(marks, key=lambda mark: mark.at_ms))
+
+
+def at_cause(timeline: Timeline, different: ObjectId) -> Timeline:
+    """Return the timeline so that its page opens at the fault, with the object that differs.
+
+    The idle time at its end, in which the sweep has waited for the program to recover, is cut off.
+    """
+    faults = [each.at_ms for each in timeline.requests if each.fault]
+    faults += [each.at_ms for each in timeline.marks if each.type == "fault"]
+    kind, namespace, name = different
+    alike = [each for each in timeline.objects if (each.kind, each.namespace) == (kind, namespace)]
+    selected = next((each.id for each in reversed(alike) if fnmatchcase(each.name, name)), None)
+    routine = {each.id for each in timeline.objects if each.kind in ("Event", "Lease", "Node")}
+    times = [each.at_ms for each in timeline.changes if each.object not in routine]
+    times += [each.at_ms for each in timeline.marks if each.component == PROGRAM]
+    end_ms = min(timeline.end_ms, max([*faults, *times], default=timeline.end_ms) + _AFTER_MS)
+    return replace(
+        timeline,
+        end_ms=end_ms,
+        changes=[each for each in timeline.changes if each.at_ms <= end_ms],
+        requests=[each for each in timeline.requests if each.at_ms <= end_ms],
+        marks=[
+            replace(each, until_ms=each.until_ms and min(each.until_ms, end_ms))
+            for each in timeline.marks
+            if each.at_ms <= end_ms
+        ],
+        focus=Focus(at_ms=min(faults, default=None), object=selected),
+    )
 
 
 def _is_injection(mark: Mark, disturbance: Disturbance) -> bool:

@@ -1,30 +1,32 @@
 """Runs a scenario repeatedly in one small cluster with the programs under test."""
 
 import http.client
-import json
 import os
 import socket
 import threading
-from collections.abc import Sequence
 from contextlib import ExitStack
-from time import monotonic
 from typing import Self
 from urllib.parse import urlsplit
 
 import msgspec
+from msgspec.structs import replace
 
 from minik8s.cluster import rewind
+from minik8s.cluster.calls.request_log import LoggedRequest
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.records.certificates import ADMINISTRATOR, Certificates
 from minik8s.kit.crypto.tls import client_context
 from minik8s.kubectl.connection import kubeconfig
-from minik8s.sweep.disturbances.disturbance import CHANGED, USER, Disturbance, Moment
-from minik8s.sweep.disturbances.schema_changes import changes, schema_of
+from minik8s.sweep.disturbances.disturbance import USER, Disturbance
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, store_watch
 from minik8s.sweep.observation.cpu_times import RunningTime
+from minik8s.sweep.observation.differences import is_harmful
 from minik8s.sweep.observation.objects import Document
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.runs.run import Run, RunEnvironment, RunTimeouts
+from minik8s.sweep.observation.secret_values import SecretValues
+from minik8s.sweep.runs.goals import Goal
+from minik8s.sweep.runs.run import Run, RunEnvironment
+from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.clusters import NewCluster
 from minik8s.sweep.setup.program import Programs, SweptProgram
 from minik8s.sweep.setup.scenario import Scenario
@@ -36,10 +38,12 @@ _REQUEST_S = 30.0
 class SweepCluster:
     """Runs a scenario in its own cluster, which it returns to the same base state after each run."""
 
-    def __init__(self, scenario: Scenario, new_cluster: NewCluster, mark: str, cancelled: threading.Event) -> None:
+    def __init__(
+        self, scenario: Scenario, new_cluster: NewCluster, mark: str, cancelled: threading.Event, secrets: SecretValues
+    ) -> None:
         """Prepare runs of a scenario. `mark`: see `exit_guard.kill_at_exit`. Setting `cancelled` cancels runs."""
         self._scenario, self._new_cluster, self._mark, self._cancelled = scenario, new_cluster, mark, cancelled
-        self._stack = ExitStack()
+        self._secrets, self._stack = secrets, ExitStack()
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
@@ -76,7 +80,11 @@ class SweepCluster:
         self._stack.close()
 
     def run(
-        self, timeouts: RunTimeouts, disturbance: Disturbance | None = None, baseline: Baseline | None = None
+        self,
+        timeouts: RunTimeouts,
+        disturbance: Disturbance | None = None,
+        baseline: Baseline | None = None,
+        goal: Goal | None = None,
     ) -> RunOutcome:
         """Run the scenario once, and return how it ended.
 
@@ -88,18 +96,43 @@ class SweepCluster:
         objects = ChangedObjects(self._watch, self._base)
         if not self._programs.are_running:
             self._delete_leases()
-        run = Run(self._environment, objects, timeouts, baseline.readiness if baseline else frozenset())
-        is_expected, begun_s = False, monotonic()
+        run = Run(self._environment, objects, timeouts, baseline, self._secrets)
+        is_usual = False
         try:
-            outcome = run.execute(self._scenario, disturbance, baseline)
-            is_expected = baseline is not None and not baseline.differences(outcome)
-            if baseline and not is_expected and self._scenario.on_unexpected:
-                self._scenario.on_unexpected(self._cluster, disturbance, outcome, monotonic() - begun_s)
+            outcome = self._without_secrets(run.execute(self._scenario, disturbance, goal))
+            differences = baseline.differences(outcome) if baseline else []
+            is_failure = baseline is None or baseline.exemptions.is_failure(differences)
+            if is_failure and self._scenario.on_unexpected:
+                self._scenario.on_unexpected(self._cluster, disturbance, outcome, outcome.lasted_s)
+            is_usual = not (outcome.failure or outcome.unsettled_changes or any(map(is_harmful, differences)))
             return outcome
         finally:
-            if not is_expected or (disturbance and disturbance.distorts_watches):
+            if not is_usual or (disturbance and disturbance.distorts_watches):
                 self._programs.stop()
             rewind.put_back(self._cluster.record, self._certificates, self._before)
+
+    def definitions(self) -> list[Document]:
+        """Return the CustomResourceDefinitions of the base state."""
+        return self._base_objects("apiextensions.k8s.io/customresourcedefinitions/")
+
+    def _base_objects(self, prefix: str) -> list[Document]:
+        return [msgspec.json.decode(value) for key, value in self._base.items() if key.startswith(prefix)]
+
+    def _without_secrets(self, outcome: RunOutcome) -> RunOutcome:
+        """Hide the values of Secrets in the texts of a run, before a report shortens them."""
+        changed = (each.value for each in outcome.changes if each.key.startswith("secrets/") and each.value)
+        self._secrets.add([*self._base_objects("secrets/"), *map(msgspec.json.decode, changed)])
+        hide = self._secrets.text
+
+        def hidden(requests: list[LoggedRequest]) -> list[LoggedRequest]:
+            return [replace(each, message=hide(each.message)) if each.message else each for each in requests]
+
+        outcome.failure = hide(outcome.failure)
+        outcome.log, outcome.error_log = [*map(hide, outcome.log)], [*map(hide, outcome.error_log)]
+        outcome.start_requests, outcome.requests = hidden(outcome.start_requests), hidden(outcome.requests)
+        outcome.errors = {phase: [*map(hide, lines)] for phase, lines in outcome.errors.items()}
+        outcome.refused = {phase: hidden(requests) for phase, requests in outcome.refused.items()}
+        return outcome
 
     def _delete_leases(self) -> None:
         """Delete the Leases of ended programs. New ones would have to wait until they expire."""
@@ -133,24 +166,6 @@ class SweepCluster:
             line = [_with_ports(part.replace("{kubeconfig}", str(path))) for part in command]
             programs.append(SweptProgram(line, environment, directory / f"sweep/program-{number}.log", user))
         return Programs(programs)
-
-    def custom_changes(self, documents: Sequence[Document]) -> list[Disturbance]:
-        """Return valid changes of the custom resources that users have created, by the schemas in this cluster."""
-        found = []
-        for key, value in self._base.items():
-            if key.startswith("apiextensions.k8s.io/customresourcedefinitions/"):
-                definition: Document = msgspec.json.decode(value)
-                group, names = definition["spec"]["group"], definition["spec"]["names"]
-                for document in documents:
-                    served, _, version = document.get("apiVersion", "").partition("/")
-                    metadata = document["metadata"]
-                    if (served, document["kind"]) == (group, names["kind"]) and "ownerReferences" not in metadata:
-                        resource = f"{names['plural']}.{group}"
-                        moment = Moment("patch", resource, metadata.get("namespace", ""), metadata["name"], 1)
-                        for path, other in changes(document, schema_of(definition, version)):
-                            text = f"{'.'.join(path)}={json.dumps(other)}"
-                            found.append(Disturbance(CHANGED, moment, text))
-        return found
 
 
 def _with_ports(argument: str) -> str:

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import signal
 import subprocess
 from collections import deque
@@ -14,7 +15,8 @@ from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_di
 from minik8s.sweep.observation.outcomes import ProgramEvent
 
 _STOP_S = 3.0
-_LOG_BYTES = 20_000
+_LOG_BYTES = 200_000
+_COLOR = re.compile(r"\x1b\[[0-9;]*m")
 _RESTART_S, _RESTART_MAX_S = 0.25, 5.0
 _CPU_SAMPLES = 4
 _BUSY = 0.4
@@ -32,6 +34,7 @@ class SweptProgram:
         self.user = user
         self._command, self._environment, self._log = [*command], dict(environment), log
         self._process: subprocess.Popen[bytes] | None = None
+        self._log_position = 0
         self.exit_codes: list[int] = []  # of the ends that nobody asked for
 
     def start(self) -> None:
@@ -78,11 +81,16 @@ class SweptProgram:
         """Return the process of the program and all its descendants."""
         return with_descendants([self._process.pid] if self._process else [])
 
-    def end_of_log(self, lines: int = 40) -> list[str]:
-        """Return the last lines that the program has printed."""
-        with contextlib.suppress(FileNotFoundError), self._log.open("rb") as log:
-            log.seek(max(0, self._log.stat().st_size - _LOG_BYTES))
-            return log.read().decode(errors="replace").splitlines()[-lines:]
+    def new_log(self) -> list[str]:
+        """Return the whole lines that the program has printed since the last call; of very many, the last ones."""
+        with contextlib.suppress(FileNotFoundError):
+            if (size := self._log.stat().st_size) > self._log_position:
+                with self._log.open("rb") as log:
+                    start = log.seek(max(self._log_position, size - _LOG_BYTES))
+                    text = log.read(size - start)
+                text = text[: text.rfind(b"\n") + 1] if self.is_running else text
+                is_cut, self._log_position = start > self._log_position, start + len(text)
+                return _COLOR.sub("", text.decode(errors="replace")).splitlines()[is_cut:]
         return []
 
     def _signal(self, number: int) -> None:
@@ -153,9 +161,9 @@ class Programs:
         """Whether a program will start again, or used a CPU during the last calls of this method."""
         return self._uses_cpu() or bool(self._due)
 
-    def end_of_log(self) -> list[str]:
-        """Return the last lines that the programs have printed."""
-        return [line for program in self.programs for line in program.end_of_log()]
+    def new_log(self) -> list[str]:
+        """Return the lines that the programs have printed since the last call."""
+        return [line for program in self.programs for line in program.new_log()]
 
     def _uses_cpu(self) -> bool:
         """Whether the programs were busy during the last calls: they used a CPU, or wait for a disk."""

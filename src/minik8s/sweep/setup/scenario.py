@@ -33,7 +33,7 @@ class Scenario:
     extra_config: Mapping[str, str] = field(default_factory=dict)
     """Flags of the clusters' components, as for `minik8s up --extra-config`."""
     on_unexpected: "Callable[[FaultInjection, Any, Any, float], None] | None" = None
-    """Is called after each disturbed run that ended differently, before its objects are restored: with the disturbance,
+    """Is called after each run that may show a finding, before its objects are restored: with the disturbance,
     the `RunOutcome` and the duration of the run."""
 
 

@@ -1,21 +1,21 @@
-"""Explains the findings of a sweep: the cause in one sentence, the requests around it, and the differences. Pure."""
+"""The findings of a sweep, each with its cause and effect in one sentence, and the requests around it. Pure."""
 
-import shlex
+import re
 from collections.abc import Sequence
 
 import msgspec
 
 from minik8s.cluster.calls.request_log import LoggedRequest
-from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, UNANSWERED, Disturbance
-from minik8s.sweep.observation.outcomes import Difference, RunOutcome
+from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.disturbance import UNANSWERED, Disturbance
+from minik8s.sweep.observation.differences import Difference, main_difference
+from minik8s.sweep.observation.failures import is_refused
+from minik8s.sweep.observation.outcomes import RunOutcome
 
 _BEFORE, _AFTER = 3, 6
 """How many requests a report shows before and after the disturbed one."""
-_DIFFERENCES_MAX = 12
-_ORDER = ("failed", "crashed", "recreated", "missing", "extra", "changed", "created", "number", "left", "endless")
-"""The kinds of differences, the most telling ones first. `number`: a changed number, such as a count in a status."""
-_DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
-"""Kinds that other objects usually create. If their owner is different, too, the owner is named."""
+_LINE_CHARACTERS_MAX = 400
+_CONDITION = re.compile(r"status\.conditions\[([^\]]+)\]\.status")
 
 
 class Finding(msgspec.Struct):
@@ -39,193 +39,142 @@ class Finding(msgspec.Struct):
     """For a problem without a disturbance: the number of disturbances that have prevented it."""
     outcome: RunOutcome = msgspec.field(default_factory=RunOutcome)
     """The last run that has shown the problem."""
+    errors: list[str] = msgspec.field(default_factory=list)
+    """The errors that the programs have printed in that run, and do not print in a run without the problem."""
+
+    @property
+    def id(self) -> str:
+        """The name by which users accept the finding. It names the effect, whichever disturbance leads to it."""
+        return main_difference(self.differences).id
 
     @property
     def sentence(self) -> str:
         """The cause and the effect in one sentence."""
+        result = effect(self.differences, self.outcome.steps).removesuffix(".")
         if self.disturbance:
-            return f"If {cause(self.disturbance)}, {effect(self.differences)}."
+            return f"If {cause(self.disturbance)}, {result}."
         share = f"in {self.seen} of {self.runs} runs " if self.seen < self.runs else ""
-        return f"Without any disturbance, {share}{effect(self.differences)}."
+        return f"Without any disturbance, {share}{result}."
 
 
 def finding(
     disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome, seen: int, runs: int
 ) -> Finding:
     """Return the finding that `seen` of `runs` runs with this disturbance have shown, the last one with `outcome`."""
-    is_write_at_start = disturbance.moment.is_at_start and disturbance.moment.verb != "watch"
-    requests = outcome.start_requests if is_write_at_start else outcome.requests
-    return Finding(disturbance, differences, requests_around(requests, disturbance), seen, runs, outcome=outcome)
+    requests = requests_around(requests_of(outcome, disturbance), disturbance)
+    return Finding(disturbance, differences, requests, seen, runs, outcome=outcome)
 
 
-def cause(disturbance: Disturbance) -> str:
-    """Return a clause that describes the disturbance."""
-    moment = disturbance.moment
-    if disturbance.kind == CHANGED:
-        return f"`{disturbance.change}` is set in {moment.resource} {moment.name}, and then changed back"
-    number = {1: "", 2: "the second ", 3: "the third "}.get(moment.number, f"the {moment.number}th ")
-    return KINDS[disturbance.kind][2].format(request=f"{number}`{moment}`")
-
-
-def main_difference(differences: Sequence[Difference]) -> Difference:
-    """Return the difference that explains the others best."""
-    return min(differences, key=rank)
-
-
-def rank(difference: Difference) -> tuple[int, int, bool]:
-    """Return how well a difference explains others. The lowest rank explains them best."""
-    kind = "number" if is_number(difference) else difference.kind
-    return difference.phase, _ORDER.index(kind), difference.object.kind in _DERIVED
-
-
-def is_number(difference: Difference) -> bool:
-    """Whether a number has changed, such as a count in a status. It usually follows from another difference."""
-    return difference.kind == "changed" and all(
-        value.isdecimal() for value in (difference.expected, difference.actual) if value
-    )
-
-
-def effect(differences: Sequence[Difference]) -> str:
-    """Return a clause that describes the main difference."""
+def effect(differences: Sequence[Difference], steps: Sequence[str] = ()) -> str:
+    """Return a clause that describes the main difference, with its step unless that is the first one."""
     main = main_difference(differences)
-    match main.kind:
+    has_step = steps and main.phase and main.kind not in ("left", "stuck")
+    return f"{step_text(main.phase, steps)}, {describe(main)}" if has_step else describe(main)
+
+
+def step_text(phase: int, steps: Sequence[str]) -> str:
+    """Return words such as "after `apply web.yaml`" for the end of a step."""
+    if phase >= len(steps):
+        return "after the deletion"
+    return "after the start" if steps[phase] == "wait" else f"after `{steps[phase].rpartition('::')[2]}`"
+
+
+def describe(one: Difference) -> str:
+    """Return a clause that describes a difference."""
+    match one.kind:
         case "failed":
-            return f"the test fails: {main.actual.splitlines()[0] if main.actual else ''}"
-        case "missing" if main.actual == "0":
-            return f"no {main.object} is ever created"
+            return f"the test fails: {one.actual.splitlines()[0] if one.actual else ''}"
+        case "missing" if one.actual == "0":
+            return f"no {one.object} is ever created"
         case "missing":
-            return f"only {main.actual} of {main.expected} {main.object} are ever created"
-        case "extra" if main.expected == "0":
-            return f"{main.object} exists, which is not there otherwise"
+            return f"only {one.actual} of {one.expected} {one.object} are ever created"
+        case "extra" if one.expected == "0":
+            return f"{one.object} exists, which is not there otherwise"
         case "extra":
-            return f"there are {main.actual} {main.object} instead of {main.expected}"
+            return f"there are {one.actual} {one.object} instead of {one.expected}"
         case "created":
-            return f"{main.actual} {main.object} are created instead of {main.expected}"
+            return f"{one.actual} {one.object} are created instead of {one.expected}"
         case "left":
-            return f"{main.object} is left after the deletion"
+            return f"{one.object} is left after the deletion"
         case "recreated":
-            return f"{main.object} is deleted and created again"
+            return f"{one.object} is deleted and created again"
         case "endless":
-            return f"the changes of {main.object} never end"
+            how = f"changes of `{one.path}`" if one.path else "deletions and creations"
+            return f"the changes of {one.object} never end: {how}{f' by {one.actual}' if one.actual else ''}"
         case "crashed":
-            return f"the program ends again and again, with the exit code {main.actual}"
-        case _ if not main.actual:
-            return f"`{main.path}` of {main.object} is never set to {main.expected}"
-        case _ if not main.expected:
-            return f"`{main.path}` of {main.object} stays {main.actual}, and is not set otherwise"
-    return f"`{main.path}` of {main.object} stays {main.actual} instead of {main.expected}"
+            return f"the program ends again and again, with the exit code {one.actual}"
+        case "stuck":
+            return f"{one.object} stays in deletion{f', with the finalizer {one.actual}' if one.actual else ''}"
+        case "refused":
+            return f"`{one.path} {one.object}` is refused again and again: {shortened(one.actual)}"
+        case "errors":
+            return f"the program logs an error again and again: {shortened(one.actual)}"
+        case "waiting":
+            return f"the program waits for an answer of its pods: {shortened(one.actual)}"
+        case "unready":
+            return f"{one.object} does not become ready: {shortened(one.actual)}"
+    return _describe_change(one)
+
+
+def _describe_change(one: Difference) -> str:
+    if condition := _CONDITION.fullmatch(one.path):
+        actual, expected = (value.strip('"') or "False" for value in (one.actual, one.expected))
+        return f"the condition {condition[1]} of {one.object} stays {actual} instead of {expected}"
+    if not one.actual:
+        return f"`{one.path}` of {one.object} is never set to {one.expected}"
+    if not one.expected:
+        return f"`{one.path}` of {one.object} stays {one.actual}, and is not set otherwise"
+    return f"`{one.path}` of {one.object} stays {one.actual} instead of {one.expected}"
+
+
+def shortened(line: str) -> str:
+    """Return a line of a log at a readable length. Values of Secrets must be hidden before."""
+    line = " ".join(line.split())
+    half = _LINE_CHARACTERS_MAX // 2  # Loggers put the error first or last.
+    return line if len(line) <= _LINE_CHARACTERS_MAX else f"{line[:half]} … {line[-half:]}"
+
+
+def requests_of(outcome: RunOutcome, disturbance: Disturbance) -> list[LoggedRequest]:
+    """Return the requests of the part of a run to which a disturbance belongs."""
+    is_write_at_start = disturbance.moment.is_at_start and disturbance.moment.verb != "watch"
+    return outcome.start_requests if is_write_at_start else outcome.requests
+
+
+def matters(request: LoggedRequest) -> bool:
+    """Whether a request can explain a result: a write or a refused read, but no Event and no Lease that works."""
+    is_routine = request.resource == "events" or (request.resource == "leases" and request.code < 400)
+    return not is_routine and (request.is_write or is_refused(request))
+
+
+def last_requests(outcome: RunOutcome) -> list[LoggedRequest]:
+    """Return the last requests of a run that matter. Of equal failed attempts, only the last is kept."""
+    requests = enumerate(filter(matters, (*outcome.start_requests, *outcome.requests)))
+    kept = {_attempt(each) if each.code >= 400 else number: each for number, each in requests}
+    return sorted(kept.values(), key=lambda each: each.at)[-(_BEFORE + _AFTER + 1) :]
+
+
+def _attempt(request: LoggedRequest) -> tuple[str, str, str, str, int]:
+    return request.verb, request.resource, request.namespace, request.name, request.code
 
 
 def requests_around(requests: Sequence[LoggedRequest], disturbance: Disturbance) -> list[LoggedRequest]:
-    """Return the writes, and the failed requests, around the disturbed one, which is marked by its message.
+    """Return the requests that matter around the disturbed one, which is marked by its message.
 
-    If a watch was disturbed, they are the first ones of the scenario.
+    If a watch was disturbed, they are the first ones of the scenario. Of equal attempts, only the first is kept.
     """
     chosen = disturbance.moment.filter
-    number, place, shown = 0, 0, []
-    for request in requests:
-        if request.is_write or request.code >= 400:
+    number, place = 0, 0
+    shown: list[LoggedRequest] = []
+    seen = set()
+    for request in filter(matters, requests):
+        is_chosen = request.is_write and chosen.matches(request)
+        number += is_chosen
+        attempt = _attempt(request)
+        if is_chosen and number == disturbance.moment.number:
+            place = len(shown)
+            code = 0 if disturbance.kind in UNANSWERED else request.code
+            shown.append(msgspec.structs.replace(request, code=code, message="← disturbed"))
+        elif request.code < 400 or attempt not in seen:
             shown.append(request)
-        if request.is_write and chosen.matches(request):
-            number += 1
-            if number == disturbance.moment.number:
-                place = len(shown) - 1
-                code = 0 if disturbance.kind in UNANSWERED else request.code
-                shown[place] = msgspec.structs.replace(request, code=code, message="← disturbed")
+        seen.add(attempt)
     return shown[max(0, place - _BEFORE) : place + _AFTER + 1]
-
-
-def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
-    """Return the report of a finding. `command` is the command line of the sweep; without it, it was a test."""
-    lines = [f"{number}. {found.sentence}"]
-    if found.disturbance:
-        lines.append(f"   Seen in {found.seen} of {found.runs} runs.")
-    if found.undisturbed_seen:
-        share = f"{found.undisturbed_seen} of {found.undisturbed_runs} runs"
-        lines.append(f"   It also happens now and then without any disturbance: in {share}.")
-    if found.prevented:
-        lines.append(f"   It depends on the timing: {found.prevented} disturbances have prevented it.")
-    if found.alike:
-        lines += ["   Single runs ended in the same way if", *(f"     - {cause(each)}" for each in found.alike)]
-    if found.requests:
-        lines += ["   Requests of the program around this moment:", *map(_request_line, found.requests)]
-    lines += [f"   {_heading(found)}:", *map(_difference_line, found.differences[:_DIFFERENCES_MAX])]
-    if (more := len(found.differences) - _DIFFERENCES_MAX) > 0:
-        lines.append(f"     and {more} more")
-    if command:
-        lines.append(f"   To repeat this run: {shlex.join(repeat_command(command, found.disturbance))}")
-    elif found.disturbance:
-        lines.append(f'   To repeat only this run: @sweep(…, only="{found.disturbance.id}")')
-    return "\n".join(lines)
-
-
-def _heading(found: Finding) -> str:
-    """Return what the differences of a finding refer to."""
-    if found.disturbance:
-        return "Differences from undisturbed runs"
-    if found.prevented:
-        return "Differences from the runs with these disturbances"
-    if all(each.kind == "endless" for each in found.differences):
-        return "In each run"
-    return "Differences from other undisturbed runs"
-
-
-def repeat_command(command: Sequence[str], disturbance: Disturbance | None) -> list[str]:
-    """Return the command line that repeats one disturbance of a sweep."""
-    if disturbance is None:
-        return [*command]
-    place = command.index("--") if "--" in command else len(command)
-    options = [
-        option
-        for before, option in zip(["", *command], command[:place], strict=False)
-        if "--only" not in (before, option) and not option.startswith("--only=")
-    ]
-    return [*options, "--only", disturbance.id, *command[place:]]
-
-
-def _request_line(request: LoggedRequest) -> str:
-    place = " ".join(filter(None, (request.verb, request.resource, request.name)))
-    return f"     {request.at[11:23]} {place}: {request.code or 'no response'}  {request.message}".rstrip()
-
-
-def _difference_line(one: Difference) -> str:
-    match one.kind:
-        case "changed":
-            return f"     {one.object}: {one.path}: {one.expected or 'not set'} → {one.actual or 'not set'}"
-        case "created":
-            return f"     {one.object}: created {one.actual} times instead of {one.expected}"
-        case "missing" | "extra" | "left":
-            return f"     {one.object}: {one.expected} → {one.actual}"
-        case "failed":
-            return f"     the test fails: {one.actual}"
-        case "recreated":
-            return f"     {one.object}: deleted and created again"
-        case "crashed":
-            return f"     the program ends again and again, with the exit code {one.actual}"
-    return f"     {one.object}: its changes never end"
-
-
-def as_json(found: Finding, command: Sequence[str]) -> dict[str, object]:
-    """Return a finding as a document for `--json`."""
-    return {
-        "summary": found.sentence,
-        "disturbance": found.disturbance.id if found.disturbance else None,
-        "alike": [each.id for each in found.alike],
-        "seen": found.seen,
-        "runs": found.runs,
-        "undisturbed": {"seen": found.undisturbed_seen, "runs": found.undisturbed_runs},
-        "prevented": found.prevented,
-        "requests": [msgspec.to_builtins(each) for each in found.requests],
-        "differences": [
-            {
-                "kind": each.kind,
-                "object": "/".join(each.object),
-                "path": each.path,
-                "expected": each.expected,
-                "actual": each.actual,
-            }
-            for each in found.differences
-        ],
-        "log": found.outcome.log,
-        "command": repeat_command(command, found.disturbance),
-    }

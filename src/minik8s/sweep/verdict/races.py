@@ -9,8 +9,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
-from minik8s.sweep.verdict.findings import Finding, is_number, main_difference
+from minik8s.sweep.observation.differences import Difference, is_harmful, is_number, main_difference
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.findings import Finding, last_requests
 from minik8s.sweep.verdict.trials import Effect, effect_key
 
 _PREVENTED_MIN = 5
@@ -27,7 +28,7 @@ def undisturbed_race(found: Finding, usual_run: RunOutcome, disturbances: int) -
     is_missing = main.kind == "extra" and main.expected == "0"
     if not is_missing or prevented < _PREVENTED_MIN or prevented * 2 < disturbances:
         return None
-    requests = [each for each in (*usual_run.start_requests, *usual_run.requests) if each.is_write]
+    requests = last_requests(usual_run)
     runs, differences = found.undisturbed_runs, reverse(found.differences)
     seen = runs - found.undisturbed_seen
     return Finding(None, differences, requests, seen, runs, prevented=prevented, outcome=usual_run)
@@ -45,7 +46,7 @@ def reverse(differences: Sequence[Difference]) -> list[Difference]:
 
 def main_effect(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
     """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
-    differences = [each for each in baseline.differences(run) if not is_number(each)]
+    differences = [each for each in baseline.differences(run) if is_harmful(each) and not is_number(each)]
     return (effect_key(main_difference(differences)), differences) if differences else None
 
 
@@ -62,6 +63,8 @@ def races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequence[
     findings = []
     for alike in seen.values():
         differences, outcome = alike[0]
-        requests = [each for each in (*outcome.start_requests, *outcome.requests) if each.is_write]
-        findings.append(Finding(None, differences, requests, len(alike), len(repetitions), outcome=outcome))
+        requests, errors = last_requests(outcome), outcome.error_log
+        findings.append(
+            Finding(None, differences, requests, len(alike), len(repetitions), outcome=outcome, errors=errors)
+        )
     return findings

@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from math import comb
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.observation.outcomes import Baseline, Difference, RunOutcome
-from minik8s.sweep.verdict.findings import main_difference, rank
+from minik8s.sweep.observation.differences import Difference, main_difference, rank
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.findings import Finding, finding
 
 _CHANCE_MAX = 0.01
 """A cause is accepted if its repetitions would show the result by chance with less than this probability."""
@@ -23,6 +24,8 @@ def effect_key(difference: Difference) -> Effect:
     """Return what is equal if two runs show the same problem."""
     if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
         return "additional", difference.object
+    if difference.kind == "endless":
+        return "endless", difference.object
     actual = difference.actual if difference.kind == "changed" else ""
     return difference.kind, difference.phase, difference.object, difference.path, actual
 
@@ -72,19 +75,23 @@ class Trials:
         self._order = {each: number for number, each in enumerate(order)}
         self._missing = {*order}  # disturbances without a first run
         self._groups: dict[Effect, _Group] = {}
+        self._tolerated: dict[str, list[Finding]] = {}  # by their IDs
+        self._known: set[tuple[Disturbance, Effect]] = set()
         self._by_chance = Counter(
             effect for run in undisturbed for effect in {effect_key(each) for each in baseline.differences(run)}
         )
 
     def add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> list[Difference]:
-        """Add the first run with a disturbance, and return how it differs from undisturbed runs."""
+        """Add the first run with a disturbance. Returns its differences if they are to be confirmed."""
         self._missing.discard(disturbance)
         differences = self._baseline.differences(outcome) if outcome.hits else []
+        if self._baseline.exemptions.is_failure(differences):
+            self._suspect(disturbance, differences, outcome)
+            return differences
         if differences:
-            effect = effect_key(main_difference(differences))
-            group = self._groups.setdefault(effect, _Group(self._by_chance[effect]))
-            group.trials.append(Trial(disturbance, effect, differences, outcome))
-        return differences
+            found = finding(disturbance, differences, outcome, seen=1, runs=1)
+            self._tolerated.setdefault(found.id, []).append(found)
+        return []
 
     def leave_out(self, disturbance: Disturbance) -> None:
         """Do not wait for the first run with a disturbance: it could not be made."""
@@ -106,7 +113,17 @@ class Trials:
             best = main_difference(differences)
             if effect_key(best) == trial.effect and rank(best) <= rank(main_difference(trial.differences)):
                 trial.differences, trial.outcome = differences, outcome
+        elif self._baseline.exemptions.is_failure(differences):
+            # The first run has ended at a difference from which the programs recover. This one has come further.
+            self._suspect(trial.disturbance, differences, outcome)
         return self._judge(trial)
+
+    def _suspect(self, disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome) -> None:
+        effect = effect_key(main_difference(differences))
+        if (disturbance, effect) not in self._known:
+            self._known.add((disturbance, effect))
+            group = self._groups.setdefault(effect, _Group(self._by_chance[effect]))
+            group.trials.append(Trial(disturbance, effect, differences, outcome))
 
     def _judge(self, trial: Trial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
@@ -159,14 +176,25 @@ class Trials:
         ]
 
     @property
+    def tolerated(self) -> list[Finding]:
+        """The effects that are harmless or accepted, and therefore not repeated."""
+        findings = []
+        for alike in self._tolerated.values():
+            first, *others = sorted(alike, key=lambda each: self._order[each.disturbance] if each.disturbance else 0)
+            first.alike = [each.disturbance for each in others if each.disturbance]
+            findings.append(first)
+        return findings
+
+    @property
     def unconfirmed(self) -> list[Disturbance]:
         """The disturbances whose effect did not occur again."""
-        return [
-            trial.disturbance
-            for group in self._groups.values()
-            if not group.cause
-            for trial in (*group.unconfirmed, *group.trials)
-        ]
+        return [trial.disturbance for group in self._groups.values() if not group.cause for trial in group.unconfirmed]
+
+    @property
+    def pending(self) -> list[Disturbance]:
+        """The disturbances whose effect has yet to be repeated."""
+        groups = (group for group in self._groups.values() if not group.cause)
+        return [trial.disturbance for group in groups for trial in (group.current, *group.trials) if trial]
 
     @property
     def failed(self) -> list[Trial]:

@@ -126,9 +126,9 @@ class Page {
     this.live?.readLogs();
   }
 
-  /** Begins with what does not work at the end, or else with the first fault that hit an object. */
+  /** Begins with the document's focus, with what does not work at the end, or else with the first fault that hit an object. */
   #selectCause() {
-    const {endMs} = this.view.timeline.document;
+    const {endMs, focus} = this.view.timeline.document;
     const problem = problemsAt(this.view.timeline, endMs)[0];
     const hit = this.story.update().find(({type, object}) => type === "fault" && object !== null);
     if (problem) this.view.selected = problem.object;
@@ -136,6 +136,8 @@ class Page {
       this.view.atMs = hit.atMs;
       this.view.selected = hit.object;
     }
+    this.view.atMs = focus?.atMs ?? this.view.atMs;
+    this.view.selected = focus?.object ?? this.view.selected;
   }
 
   /**

@@ -12,6 +12,7 @@
  * @typedef {{atMs: number, name: string, role: string, term: number, logIndex: number, commitIndex: number}} Member
  * @typedef {{atMs: number, name: string, state: string, restarts: number}} Component
  * @typedef {{format: number, cluster: string, title: string, summary: string, startMs: number, endMs: number,
+ *   focus?: {atMs: number | null, object: number | null} | null,
  *   objects: Item[], changes: Change[], requests: Request[], marks: Mark[], members: Member[],
  *   components: Component[]}} TimelineDocument
  * @typedef {{atMs: number, change: Change, value: Value, isDeleted: boolean, previous: Version | null}} Version

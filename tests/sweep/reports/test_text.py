@@ -1,10 +1,15 @@
 """How a sweep explains what it has found."""
 
 from minik8s.cluster.calls.request_log import LoggedRequest
-from minik8s.sweep.disturbances.disturbance import USER, parse
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.disturbances.disturbance import USER
+from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.objects import ObjectId
-from minik8s.sweep.observation.outcomes import Difference, RunOutcome
-from minik8s.sweep.verdict.findings import as_json, finding, text
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.json_document import finding_as_json as as_json
+from minik8s.sweep.reports.text import progress, summary, text
+from minik8s.sweep.verdict.findings import finding
+from minik8s.sweep.verdict.results import NotTried, SweepResult
 
 LOST = parse("lost:create:services:default/web:1")
 GROUP = ObjectId(("WorkerGroup", "default", "web"))
@@ -22,19 +27,38 @@ def test_a_report_begins_with_cause_and_effect_and_ends_with_a_command() -> None
         Difference("missing", 0, GROUP, expected="1", actual="0"),
     ]
     requests = [request("list", "pods", ""), request("create", "services", "web"), request("get", "pods", "a", 404)]
-    found = finding(LOST, missing, RunOutcome(requests=requests), seen=3, runs=3)
+    requests += [request("create", "events", "a"), *[request("get", "secrets", "a", 403)] * 20]
+    found = finding(LOST, missing, RunOutcome(steps=["apply a.yaml"], requests=requests), seen=3, runs=3)
+    found.errors = ["ERROR the Service exists"]
     assert text(found, 1, ["minik8s", "sweep", "--apply", "a.yaml", "--", "python", "my operator.py"]).splitlines() == [
         "1. If the response to `create services web` is lost, no WorkerGroup web is ever created.",
         "   Seen in 3 of 3 runs.",
+        "   The program printed:",
+        "     ERROR the Service exists",
         "   Requests of the program around this moment:",
         "     00:00:01.234 create services web: no response  ← disturbed",
-        "     00:00:01.234 get pods a: 404",
-        "   Differences from undisturbed runs:",
-        "     Pod web-*: 2 → 0",
+        "     00:00:01.234 get secrets a: 403",
+        "   Differences from undisturbed runs after `apply a.yaml`:",
         "     WorkerGroup web: 1 → 0",
+        "     Pod web-*: 2 → 0",
         f"   To repeat this run: minik8s sweep --apply a.yaml --only {LOST.id} -- python 'my operator.py'",
+        "   ID: missing:WorkerGroup:default/web",
     ]
-    command = ["minik8s", "sweep", "--only", "a", "--only=b", "--json", "--", "python", "--only", "c"]
+    command = [
+        "minik8s",
+        "sweep",
+        "--only",
+        "a",
+        "--only=b",
+        "--shard",
+        "1/2",
+        "--save",
+        "--json",
+        "--",
+        "python",
+        "--only",
+        "c",
+    ]
     again = ["minik8s", "sweep", "--json", "--only", LOST.id, "--", "python", "--only", "c"]
     assert as_json(found, command)["command"] == again
     assert as_json(found, ["minik8s", "sweep"])["disturbance"] == LOST.id
@@ -65,10 +89,42 @@ def test_each_effect_has_its_words() -> None:
         Difference("extra", 0, GROUP, "", "1", "2"): "there are 2 WorkerGroup web instead of 1",
         Difference("left", 1, GROUP, "", "0", "1"): "WorkerGroup web is left after the deletion",
         Difference("recreated", 0, GROUP): "WorkerGroup web is deleted and created again",
-        Difference("endless", 0, GROUP): "the changes of WorkerGroup web never end",
+        Difference("left", 1, ObjectId(("Secret", "team", "web"))): "Secret team/web is left after the deletion",
+        Difference(
+            "changed", 0, GROUP, "status.conditions[Ready].status", '"True"'
+        ): "the condition Ready of WorkerGroup web stays False instead of True",
         Difference("crashed", actual="1"): "the program ends again and again, with the exit code 1",
         Difference("failed", actual="no page\nmore"): "the test fails: no page",
     }
     for difference, effect in effects.items():
         found = finding(LOST, [difference], RunOutcome(), seen=3, runs=3)
         assert found.sentence == f"If the response to `create services web` is lost, {effect}."
+
+
+def test_a_sentence_names_a_later_step() -> None:
+    found = finding(LOST, [Difference("missing", 1, GROUP, "", "1", "0")], RunOutcome(steps=["a", "apply b"]), 3, 3)
+    assert found.sentence.endswith("is lost, after `apply b`, no WorkerGroup web is ever created.")
+
+
+def test_a_report_ends_with_what_was_not_tried() -> None:
+    result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[NotTried(LOST.id, "TimeoutError: x")])
+    assert summary(result) == [
+        "1 disturbance in 0 s: no findings, but the sweep is incomplete",
+        "not tried:",
+        f"  {LOST.id}: TimeoutError: x",
+    ]
+
+
+def test_a_report_says_what_has_ended_the_sweep() -> None:
+    result = SweepResult(planned=6, tried=5, error="KeyError: 'a'", unconfirmed=[LOST])
+    assert summary(result)[1:] == [
+        "ended early by an error (KeyError: 'a'): 5 of 6 disturbances were tried",
+        "1 more had an effect, which is not confirmed",
+    ]
+    result.is_interrupted = True
+    assert summary(result)[1] == "interrupted: 5 of 6 disturbances were tried"
+
+
+def test_a_long_sweep_tells_how_far_it_is() -> None:
+    assert progress(40, 80, 0, 120) == "40 of 80 disturbances tried; about 2 min left"
+    assert progress(80, 80, 1, 42).endswith("waiting for the program to recover in 1 repetition; about 40 s left")

@@ -1,0 +1,79 @@
+"""Disturbs one write or watch of a program by a fault of the API server."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+
+from minik8s.cluster.faults.requests import ApiFault
+from minik8s.sweep.disturbances.disturbance import (
+    DELAYS,
+    FAILURES,
+    KILLS,
+    KINDS,
+    REFUSALS,
+    RESTARTED,
+    SLOW_S,
+    Disturbance,
+    is_repeated,
+    plan,
+)
+from minik8s.sweep.disturbances.injection import DisturbedRun, Injection, UndisturbedRuns
+
+_REFUSED_S = 60.0
+"""How long requests are refused if the program does not repeat them as often as the disturbance says."""
+
+
+def clauses(*kinds: str) -> dict[str, str]:
+    """Return the descriptions of some kinds of disturbances that are faults of the API."""
+    return {kind: KINDS[kind][2] for kind in kinds}
+
+
+class FaultyRequest(Injection):
+    """A request that is slow, fails, or loses its response, or a watch whose events are distorted."""
+
+    kinds = clauses(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
+
+    def __init__(self, disturbance: Disturbance, run: DisturbedRun) -> None:
+        super().__init__(disturbance, run)
+        self.delay_s = SLOW_S if disturbance.kind in DELAYS else 0.0
+        self.fault: ApiFault | None = None
+        self._injected = self.stack.enter_context(ExitStack())
+        self._is_refusing = disturbance.kind in REFUSALS
+        self._hits, self._last_hit_s = 0, 0.0
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        requests = [(run.start_requests, run.requests) for run in undisturbed.runs]
+        changed = frozenset[str]().union(*(run.changed for run in undisturbed.runs))
+        return (each for each in plan(requests, undisturbed.names, changed) if each.kind in cls.kinds)
+
+    @property
+    def hits(self) -> int:
+        return len(self.fault.hits) if self.fault else 0
+
+    def before_start(self) -> None:
+        if self.disturbance.moment.is_at_start:
+            self.inject()
+
+    def before_steps(self) -> None:
+        if not self.fault:
+            self.inject()
+
+    def inject(self) -> None:
+        """Inject the fault until the end of the run."""
+        self.fault = self.run.inject(self.disturbance.fault, self._injected)
+
+    def poll(self, now_s: float) -> bool:
+        """Whether a program waits for a delayed request, still gets refusals, or has yet to repeat a failed write."""
+        if (hits := self.hits) > self._hits:
+            self._hits, self._last_hit_s = hits, now_s
+        if not hits:
+            return False
+        since_s, kind = now_s - self._last_hit_s, self.disturbance.kind
+        if self._is_refusing:
+            if hits < self.disturbance.fault.times and since_s < min(self.run.recover_s, _REFUSED_S):
+                return True
+            self._is_refusing = False
+            self._injected.close()  # Later attempts succeed.
+        if kind in FAILURES and since_s < SLOW_S:
+            return not is_repeated(self.run.requests, self.disturbance.moment.filter)
+        return kind == "slow" and since_s < SLOW_S

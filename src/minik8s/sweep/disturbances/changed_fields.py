@@ -1,0 +1,50 @@
+"""Changes a field of a custom resource, waits until the programs have reacted, and changes it back."""
+
+import json
+from collections.abc import Iterator
+from typing import ClassVar
+
+from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, Moment
+from minik8s.sweep.disturbances.injection import Injection, UndisturbedRuns
+from minik8s.sweep.disturbances.schema_changes import changes, merge_patch, schema_of, value_at
+from minik8s.testing.cluster_handle import KubectlError
+
+
+class ChangedField(Injection):
+    """A change of one field to another value that its schema allows, and back."""
+
+    kinds: ClassVar = {CHANGED: "`{change}` is set in {object}, and then changed back"}
+    _is_changed = False
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        for definition in undisturbed.definitions:
+            group, names = definition["spec"]["group"], definition["spec"]["names"]
+            for document in undisturbed.runs[0].phases[0]:
+                served, _, version = document.get("apiVersion", "").partition("/")
+                metadata = document["metadata"]
+                if (served, document["kind"]) == (group, names["kind"]) and "ownerReferences" not in metadata:
+                    resource = f"{names['plural']}.{group}"
+                    moment = Moment("patch", resource, metadata.get("namespace", ""), metadata["name"], 1)
+                    for path, other in changes(document, schema_of(definition, version)):
+                        yield Disturbance(CHANGED, moment, f"{'.'.join(path)}={json.dumps(other)}")
+
+    @property
+    def hits(self) -> int:
+        return int(self._is_changed)
+
+    def after_first_step(self) -> bool:
+        moment, kubectl = self.disturbance.moment, self.run.cluster.kubectl
+        text, _, value = self.disturbance.change.partition("=")
+        path = text.split(".")
+        place = (f"{moment.resource}/{moment.name}", "-n", moment.namespace or "default")
+        before = json.loads(kubectl("get", *place, "-o", "json"))
+        for patch in (merge_patch(before, path, json.loads(value)), merge_patch(before, path, value_at(before, path))):
+            try:
+                kubectl("patch", *place, "--type=merge", "-p", json.dumps(patch))
+            except KubectlError:
+                break  # A webhook or a validation rule does not allow the change.
+            if not self._is_changed:
+                self._is_changed = True
+                self.run.settle()
+        return True

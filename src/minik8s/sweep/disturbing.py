@@ -1,0 +1,176 @@
+"""The second part of a sweep: it tries each disturbance, repeats those that do harm, and accounts for all of them."""
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from time import monotonic
+
+from msgspec.structs import replace
+
+from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance
+from minik8s.sweep.learning import REPORT_EVERY_S, UNDISTURBED_RUNS, Learned
+from minik8s.sweep.observation.differences import main_difference
+from minik8s.sweep.observation.failures import error_lines
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.reports.text import progress
+from minik8s.sweep.runs.cluster_pool import ClusterPool
+from minik8s.sweep.runs.goals import UsualObjects
+from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.runs.sweep_cluster import SweepCluster
+from minik8s.sweep.verdict.findings import Finding, effect, finding, requests_of
+from minik8s.sweep.verdict.races import main_effect, races, reverse, undisturbed_race
+from minik8s.sweep.verdict.results import NotTried, SweepResult, reason
+from minik8s.sweep.verdict.schedule import Attempt, RunSchedule
+from minik8s.sweep.verdict.trials import Trials, effect_key
+
+_RACES = "undisturbed runs with more time"
+
+
+@dataclass
+class Disturbing:
+    """Makes the disturbed runs of one sweep, and writes what they show into its result."""
+
+    pool: ClusterPool
+    clusters: int
+    timeouts: RunTimeouts
+    recover_s: float
+    learned: Learned
+    planned: Sequence[Disturbance]
+    """In the order in which they are tried. If several have the same effect, the first one is reported."""
+    result: SweepResult
+    report: Callable[[str], None]
+    deadline_s: float = inf
+
+    def __post_init__(self) -> None:
+        baseline, runs, _ = self.learned
+        self._trials = Trials(baseline, runs, self.planned)
+        self._complete = Baseline(runs, baseline.exemptions, is_complete=True)
+        self._patient_runs: list[RunOutcome] = []
+        self._race_error = ""
+        run_s = self.learned.usual_run.lasted_s / 2  # Disturbed runs end as soon as their objects are as expected.
+        self._schedule = RunSchedule(self.clusters, run_s, self.recover_s, has_budget=self.deadline_s < inf)
+
+    def try_all(self) -> None:
+        """Make all runs, or as many as end before the deadline."""
+        schedule = self._schedule
+        schedule.add(map(Attempt, self.planned))
+        effects = filter(None, (main_effect(self._complete, run) for run in self.learned.runs))
+        if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
+            schedule.add(Attempt(None) for _ in range(UNDISTURBED_RUNS))
+        tasks: dict[Future[RunOutcome], Attempt] = {}
+        report_s = monotonic()
+        while schedule.left and (now_s := monotonic()) < self.deadline_s:
+            tasks |= {self.pool.submit(self._task(each)): each for each in schedule.start(now_s)}
+            if now_s >= report_s:
+                report_s = now_s + REPORT_EVERY_S
+                self._report_progress(now_s)
+            for task in wait(tasks, min(report_s, self.deadline_s) - now_s, FIRST_COMPLETED).done:
+                attempt = tasks.pop(task)
+                schedule.end(attempt, monotonic())
+                self._add(attempt, task)
+            for trial, count in self._trials.next_repetitions():
+                schedule.add(Attempt(trial.disturbance, trial) for _ in range(count))
+
+    def conclude(self) -> None:
+        """Write the findings into the result, also if `try_all` has ended early."""
+        result, trials, usual_run = self.result, self._trials, self.learned.usual_run
+        exemptions = self.learned.baseline.exemptions
+        findings = []
+        for trial, alike, by_chance in trials.causes:
+            found = finding(trial.disturbance, trial.differences, trial.outcome, 1 + trial.seen, 1 + trial.runs)
+            found.alike, found.undisturbed_seen, found.undisturbed_runs = alike, by_chance, len(self.learned.runs)
+            found.errors = error_lines(trial.outcome.error_log, usual_run.error_log)
+            findings.append(undisturbed_race(found, usual_run, result.disturbances) or found)
+        for found in [*findings, *self._races(findings), *trials.tolerated]:
+            if found.id in exemptions.accepted:
+                result.accepted.append((found, exemptions.accepted[found.id]))
+            else:
+                (result.findings if exemptions.is_failure(found.differences) else result.harmless).append(found)
+        result.not_tried += [NotTried(each.disturbance.id, each.error) for each in trials.failed]
+        result.judged -= {*(each.disturbance for each in trials.failed), *trials.pending}
+        result.unconfirmed = trials.unconfirmed + (trials.pending if result.has_ended_early else [])
+        if not result.has_ended_early:
+            self._account_for_the_rest()
+
+    def _account_for_the_rest(self) -> None:
+        result, left = self.result, self._schedule.left
+        result.over_budget = [each.disturbance for each in left if each.disturbance and not each.trial]
+        unconfirmed = "it had an effect, and the budget did not suffice to confirm that"
+        result.not_tried += [NotTried(each.id, unconfirmed) for each in self._trials.pending]
+        if any(not each.disturbance for each in left):
+            result.not_tried.append(NotTried(_RACES, "the budget did not suffice"))
+        elif self._race_error and not self._patient_runs:
+            result.not_tried.append(NotTried(_RACES, self._race_error))
+        if self.planned and not (result.disturbances or result.not_tried):
+            result.not_tried.append(NotTried("all disturbances", "none of them took effect"))
+
+    def _races(self, findings: Sequence[Finding]) -> list[Finding]:
+        """Return the races of the programs, without those that a disturbance explains."""
+        explained = {
+            effect_key(main_difference(differences))
+            for each in findings
+            for differences in (each.differences, reverse(each.differences))
+            if differences
+        }
+        runs = self.learned.runs
+        # Accepted races are not repeated, so the first runs must do.
+        accepted = [each for each in races(self._complete, runs, runs) if each.id in self._complete.exemptions.accepted]
+        repeated = races(self._complete, runs, self._patient_runs)
+        found = {each.id: each for each in (*accepted, *repeated)}.values()
+        return [each for each in found if effect_key(main_difference(each.differences)) not in explained]
+
+    def _task(self, attempt: Attempt) -> Callable[[SweepCluster], RunOutcome]:
+        timeouts = replace(self.timeouts, is_brief=not (attempt.trial or attempt.is_second))
+        if attempt.is_patient:
+            timeouts = replace(timeouts, recover_s=self.recover_s)
+        if attempt.is_second:  # As in the undisturbed runs: with new programs, and time for their late requests.
+            timeouts = replace(timeouts, match_s=timeouts.settle_s)
+        baseline = self.learned.baseline if attempt.disturbance else self._complete
+        goal = UsualObjects(baseline)
+        return partial(
+            SweepCluster.run, timeouts=timeouts, disturbance=attempt.disturbance, baseline=baseline, goal=goal
+        )
+
+    def _add(self, attempt: Attempt, task: Future[RunOutcome]) -> None:
+        error = task.exception()
+        failure = f"the test clusters failed repeatedly: {reason(error)}" if error else ""
+        disturbance, trial, trials = attempt.disturbance, attempt.trial, self._trials
+        if not disturbance:
+            self._race_error = failure or self._race_error
+            self._patient_runs += [] if error else [task.result()]
+        elif trial:
+            if trials.add_failure(trial, failure) if error else trials.add_repetition(trial, task.result()):
+                self.report(f"Confirmed: if {cause(disturbance)}, {effect(trial.differences)}")
+        elif error:
+            trials.leave_out(disturbance)
+            self.result.not_tried.append(NotTried(disturbance.id, failure))
+            self.report(f"Not tried: {disturbance.id}: {failure}")
+        elif task.result().hits or attempt.is_second or disturbance.kind == CHANGED:
+            self._add_first_run(disturbance, task.result())
+        else:
+            self._schedule.add([Attempt(disturbance, is_second=True)])
+
+    def _add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
+        result, moment = self.result, disturbance.moment
+        result.tried += 1
+        if differences := self._trials.add_first_run(disturbance, outcome):
+            self.report(f"Suspicious: if {cause(disturbance)}, {effect(differences)}")
+        if outcome.hits:
+            result.disturbances += 1
+            result.judged.add(disturbance)
+        elif disturbance.kind == CHANGED:
+            result.without_effect.append(NotTried(disturbance.id, "the cluster does not allow this change"))
+        elif sum(map(moment.filter.matches, requests_of(outcome, disturbance))) >= moment.number:
+            result.not_tried.append(NotTried(disturbance.id, "the program made the request, but the fault missed it"))
+        else:
+            result.without_effect.append(NotTried(disturbance.id, "the program did not make this request in two runs"))
+            result.judged.add(disturbance)
+
+    def _report_progress(self, now_s: float) -> None:
+        left = self._schedule.left
+        repetitions = sum(each.is_repetition for each in left)
+        left_s = min(self._schedule.left_s(now_s), self.deadline_s - now_s)
+        self.report(progress(len(self.planned) - len(left) + repetitions, len(self.planned), repetitions, left_s))

@@ -1,0 +1,109 @@
+"""How the end of a run can be wrong, which of its differences explains the others, and which do harm. Pure.
+
+A difference does harm if something is missing, doubled, left, stuck or lost. Only these fail a sweep.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from minik8s.sweep.observation.objects import ObjectId
+
+_ORDER = (
+    *("failed", "crashed", "stuck", "refused", "errors", "waiting", "unready"),
+    *("recreated", "missing", "extra", "changed", "created", "number", "left", "endless"),
+)
+"""The kinds of differences, the most telling ones first. `number`: a changed number, such as a count in a status."""
+_DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
+"""Kinds that other objects usually create. If their owner is different, too, the owner is named."""
+_HELM_REVISION = "sh.helm.release.v1."
+_STATE = re.compile(r"(phase|state|ready|available|replicas|onditions\[[^\]]*\]\.status)$", re.IGNORECASE)
+"""The fields of a status that tell whether an object works."""
+_HISTORY = re.compile(r"onditions\[|\.lastState\.|reason$", re.IGNORECASE)
+"""The fields of a status that tell how an object has come to its state."""
+_NUMBER = re.compile(r"\d+")
+
+
+class Difference(msgspec.Struct, frozen=True):
+    """One way in which a run ends wrong: in itself (see `problems`), or compared with undisturbed runs."""
+
+    kind: str  # see `_ORDER`
+    phase: int = 0
+    object: ObjectId = ObjectId(("", "", ""))
+    """For the kind `refused`, the resource of the request takes the place of the object's kind."""
+    path: str = ""
+    expected: str = ""
+    actual: str = ""
+
+    @property
+    def id(self) -> str:
+        """The name by which users accept it, such as `missing:Secret:default/web`. It contains no value of a field."""
+        kind = "extra" if self.kind == "created" else self.kind
+        place = [self.object.kind, f"{self.object[1]}/{self.object.name}"] if self.object.kind else []
+        return ":".join([kind, *place, *([self.path] if self.kind in ("changed", "refused") else [])])
+
+
+class Exemptions(msgspec.Struct, frozen=True):
+    """What the user has exempted from the verdict of a sweep."""
+
+    ignored: Sequence[str] = ()
+    """Objects and fields that are not compared, as `KIND` or `KIND:PATH`. `*` stands for any text."""
+    accepted: Mapping[str, str] = {}
+    """The `id` of each accepted difference, with the reason."""
+
+    def __post_init__(self) -> None:
+        """Raises ValueError for a wrong pattern."""
+        for text in self.ignored:
+            if not re.fullmatch(r"[A-Z*][A-Za-z0-9*]*(:\S+)?", text):
+                raise ValueError(f"{text!r} is not a kind with an optional field, such as Website:status.lastSync")
+
+    def is_ignored(self, difference: Difference) -> bool:
+        """Whether a difference concerns an ignored kind, an ignored field, or a field below that."""
+        for text in self.ignored:
+            kind, _, path = (".*".join(map(re.escape, part.split("*"))) for part in text.partition(":"))
+            is_in_path = difference.kind == "changed" and re.fullmatch(rf"{path}([.\[].*)?", difference.path)
+            if difference.object.kind and re.fullmatch(kind, difference.object.kind) and (not path or is_in_path):
+                return True
+        return False
+
+    def is_accepted(self, differences: Sequence[Difference]) -> bool:
+        """Whether the main one of some differences is accepted. The others count as its consequences."""
+        return bool(differences) and main_difference(differences).id in self.accepted
+
+    def is_failure(self, differences: Sequence[Difference]) -> bool:
+        """Whether some differences do harm, and are not accepted."""
+        return any(map(is_harmful, differences)) and not self.is_accepted(differences)
+
+
+def is_harmful(difference: Difference) -> bool:
+    """Whether something is missing, doubled, left, stuck or lost, and not only another record of the way there."""
+    path, expected, actual = difference.path, difference.expected, difference.actual
+    if difference.object.name.startswith(_HELM_REVISION) and difference.kind in ("extra", "created", "changed"):
+        return "pending" in actual or "failed" in actual  # Each repeated command adds a revision.
+    if difference.kind != "changed":
+        return True
+    if path.startswith(("metadata.annotations.", "metadata.labels.")):
+        return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
+    if not path.startswith("status.") or _STATE.search(path):
+        return True
+    is_count = is_number(difference) and bool(actual)
+    return bool(expected) and not is_count and not _HISTORY.search(path)
+
+
+def main_difference(differences: Sequence[Difference]) -> Difference:
+    """Return the difference that explains the others best."""
+    return min(differences, key=rank)
+
+
+def rank(difference: Difference) -> tuple[bool, int, int, bool]:
+    """Return how well a difference explains others. The lowest rank explains them best."""
+    kind = "number" if is_number(difference) else difference.kind
+    return not is_harmful(difference), difference.phase, _ORDER.index(kind), difference.object.kind in _DERIVED
+
+
+def is_number(difference: Difference) -> bool:
+    """Whether a number has changed, such as a count in a status. It usually follows from another difference."""
+    return difference.kind == "changed" and all(
+        value.isdecimal() for value in (difference.expected, difference.actual) if value
+    )

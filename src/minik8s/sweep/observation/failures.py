@@ -1,0 +1,90 @@
+"""Recognizes the failures of a program in its log and its requests, and those that it keeps repeating. Pure."""
+
+import re
+from collections.abc import Hashable, Iterable, Sequence
+from typing import Generic, TypeVar
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+
+T = TypeVar("T")
+_ERROR_LEVEL = re.compile(
+    r"""\b(ERROR|FATAL|CRITICAL)\b|(level|severity)"?[=:] ?"?(error|fatal)|\terror\t|^[EF]\d{4} |^panic:"""
+)
+"""As the loggers of Go, Python, Java and Rust mark an error."""
+_ERROR_WORD = re.compile(r"error|fail|exception|cannot|unable|panic", re.IGNORECASE)
+_STACK_FRAME = re.compile(r"\s|Traceback |[\w./-]+\.[\w(*).\[\]]+(\(.*\))?$")
+_VARIABLE = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
+_USUAL_CODES = (0, 404, 409, 410, 429)
+"""Working programs get these all the time: they ask whether an object exists, or create it in any case."""
+_RECENT = 3 / 4
+"""A program that doubles its pauses has made its last attempt in the second half of the time."""
+
+
+def is_refused(request: LoggedRequest) -> bool:
+    """Whether the cluster has refused a request for a reason that another attempt does not remove."""
+    is_usual = request.code in _USUAL_CODES and (request.verb, request.code) != ("create", 404)
+    return request.code >= 400 and not (is_usual or request.fault or request.resource == "events")
+
+
+def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
+    """Return the first line of each error in a log, without those that a `usual` log has, too."""
+    known = {*map(_pattern, usual)}
+    errors: dict[str, str] = {}
+    for line in log:
+        if (_ERROR_LEVEL.search(line) or _ERROR_WORD.search(line)) and not _STACK_FRAME.match(line):
+            errors.setdefault(_pattern(line), line)
+    return [line for pattern, line in errors.items() if pattern not in known]
+
+
+def _pattern(line: str) -> str:
+    """Return a line without times, IDs and other numbers."""
+    return _VARIABLE.sub("0", line)
+
+
+class _Repeated(Generic[T]):
+    """Counts the occurrences of equal failures, and keeps the last one with its time."""
+
+    def __init__(self) -> None:
+        self.last: dict[Hashable, tuple[int, float, T]] = {}
+
+    def add(self, key: Hashable, failure: T, now_s: float) -> None:
+        self.last[key] = (self.last[key][0] + 1 if key in self.last else 1, now_s, failure)
+
+    def since(self, since_s: float) -> list[T]:
+        return [failure for count, at_s, failure in self.last.values() if count > 1 and at_s > since_s]
+
+
+class RepeatedFailures:
+    """The refused requests and logged errors that programs repeat although no object changes any more."""
+
+    def __init__(self) -> None:
+        self._requests, self._errors = _Repeated[LoggedRequest](), _Repeated[str]()
+        self._changed_s = self._now_s = 0.0
+
+    def add(self, now_s: float, requests: Sequence[LoggedRequest], log: Sequence[str], *, has_changed: bool) -> None:
+        """Add what has happened since the last call."""
+        if has_changed or not self._changed_s:
+            self._changed_s = now_s
+        self._now_s = now_s
+        for request in requests:
+            key = request.verb, request.resource, request.namespace, request.name
+            if is_refused(request):
+                self._requests.add(key, request, now_s)
+            elif request.code < 400:
+                self._requests.last.pop(key, None)
+        for line in filter(_ERROR_LEVEL.search, log):
+            self._errors.add(_pattern(line), line, now_s)
+
+    @property
+    def requests(self) -> list[LoggedRequest]:
+        """The last attempt of each request that is still refused."""
+        return self._requests.since(self._recent_s)
+
+    @property
+    def errors(self) -> list[str]:
+        """The last line of each error that is still logged."""
+        return self._errors.since(self._recent_s)
+
+    @property
+    def _recent_s(self) -> float:
+        return self._now_s - (self._now_s - self._changed_s) * _RECENT

@@ -1,0 +1,119 @@
+"""Finds what is wrong at the end of a step without any comparison with other runs. Pure.
+
+Steps before the last one are not judged: a program may wait for what a later step applies.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.objects import Document, Names, ObjectId, object_id
+from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+
+UNFINISHED = ("waiting", "unready")
+"""The kinds of problems that may be due to the test cluster. They limit a sweep, and are no findings."""
+_READY_CONDITIONS = ("Ready", "Available")
+_READY_PHASE = re.compile(r"ready|running|available|active|healthy|succe\w+|completed?|bound", re.IGNORECASE)
+_UNREADY_PHASE = re.compile(r"pending|waiting|creating|initiali[sz]ing|provisioning|failed|error", re.IGNORECASE)
+_NO_ANSWER = re.compile(
+    r"dial tcp|connection (refused|reset)|no such host|no route to host|unreachable|timed? ?out|deadline exceeded|"
+    r"name or service not known|name resolution|unable to upgrade connection",
+    re.IGNORECASE,
+)
+
+
+def problems(run: RunOutcome, names: Names) -> list[Difference]:
+    """Return the problems of a whole run."""
+    found = [each for phase in range(len(run.phases)) for each in step_problems(run.step_end(phase), names)]
+    if run.exit_codes and not run.ended:  # A script that succeeds at last may have waited for something.
+        return [Difference("crashed", actual=str(run.exit_codes[-1]))]
+    return found
+
+
+def step_problems(end: StepEnd, names: Names) -> list[Difference]:
+    """Return the problems at the end of a step, without those that only follow from others."""
+    if end.steps_left > 1:
+        return []
+    found = [*_stuck(end, names), *_refused(end, names)]
+    if found:
+        return [*{each.id: each for each in found}.values()]
+    resources = custom_resources(end.documents)
+    is_working = bool(resources) and all(is_ready(each) for each in resources)
+    if end.errors and not is_working:
+        unanswered = [line for line in end.errors if _is_about_pods(line, end.documents)]
+        return [Difference("waiting" if unanswered else "errors", end.phase, actual=(unanswered or end.errors)[0])]
+    pods = [
+        each for each in end.documents if each["kind"] == "Pod" and each.get("status", {}).get("phase") == "Pending"
+    ]
+    unready = [each for each in (*pods, *resources) if is_ready(each) is False] if end.steps_left else []
+    return [Difference("unready", end.phase, object_id(each, names), actual=status_text(each)) for each in unready[:1]]
+
+
+def _stuck(end: StepEnd, names: Names) -> Iterator[Difference]:
+    stuck = [each for each in end.documents if "deletionTimestamp" in each["metadata"]]
+    for each in [each for each in stuck if each["kind"] != "Namespace"] or stuck:
+        finalizers = ", ".join(each["metadata"].get("finalizers", ()))
+        yield Difference("stuck", end.phase, object_id(each, names), actual=finalizers)
+
+
+def _refused(end: StepEnd, names: Names) -> Iterator[Difference]:
+    for request in end.refused:
+        target = ObjectId((request.resource, request.namespace, names.pattern(request.name)))
+        yield Difference("refused", end.phase, target, request.verb, actual=f"{request.code} {request.message}".strip())
+
+
+def _is_about_pods(line: str, documents: Sequence[Document]) -> bool:
+    """Whether an error says that a pod or Service of the run does not answer."""
+    if not _NO_ANSWER.search(line):
+        return False
+    for each in documents:
+        if each["kind"] in ("Pod", "Service"):
+            addresses = each.get("status", {}).get("podIP"), each.get("spec", {}).get("clusterIP")
+            if any(address and address in line for address in (each["metadata"]["name"], *addresses)):
+                return True
+    return False
+
+
+def custom_resources(documents: Sequence[Document]) -> list[Document]:
+    """Return the custom resources that belong to no other object."""
+    return [
+        each
+        for each in documents
+        if "." in (group := each.get("apiVersion", "").rpartition("/")[0])
+        and not (group.endswith(".k8s.io") or each["metadata"].get("ownerReferences") or each.get("isDeleted"))
+    ]
+
+
+def is_ready(document: Document) -> bool | None:
+    """Whether the status of an object says that it works. None if it says nothing about that in a usual way."""
+    if states := [each.get("status") for each in _conditions(document) if each["type"] in _READY_CONDITIONS]:
+        return all(state == "True" for state in states)
+    phase = _phase(document)
+    return True if _READY_PHASE.fullmatch(phase) else False if _UNREADY_PHASE.fullmatch(phase) else None
+
+
+def status_text(document: Document) -> str:
+    """Return the phase and the conditions of an object, with the message of the first condition that is not met."""
+    conditions = _conditions(document)
+    parts = [_phase(document), *(f"{each['type']}={each.get('status')}" for each in conditions)]
+    text = ", ".join(filter(None, parts)) or ("no phase or conditions" if document.get("status") else "no status")
+    messages = [each["message"] for each in conditions if each.get("status") != "True" and each.get("message")]
+    return f"{text} ({messages[0]})" if messages and not is_ready(document) else text
+
+
+def _status(document: Document) -> Document:
+    return status if isinstance(status := document.get("status"), dict) else {}
+
+
+def _phase(document: Document) -> str:
+    phase = _status(document).get("phase") or _status(document).get("state")
+    return phase if isinstance(phase, str) else ""
+
+
+def _conditions(document: Document) -> list[Document]:
+    conditions = _status(document).get("conditions")
+    return (
+        [each for each in conditions if isinstance(each, dict) and "type" in each]
+        if isinstance(conditions, list)
+        else []
+    )

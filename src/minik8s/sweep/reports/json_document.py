@@ -1,0 +1,58 @@
+"""The result of a sweep as the document of `--json`. Pure."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from minik8s.sweep.reports.text import repeat_command
+from minik8s.sweep.verdict.findings import Finding
+from minik8s.sweep.verdict.results import SweepResult
+
+
+def result_as_json(result: SweepResult, command: Sequence[str]) -> dict[str, object]:
+    """Return the whole result. `command` is the command line of the sweep."""
+    return {
+        "disturbances": result.disturbances,
+        "planned": result.planned,
+        "interrupted": result.is_interrupted,
+        "error": result.error,
+        "undisturbed": result.undisturbed,
+        "not_tried": [each._asdict() for each in result.not_tried],
+        "without_effect": [each._asdict() for each in result.without_effect],
+        "over_budget": [each.id for each in result.over_budget],
+        "unconfirmed": [each.id for each in result.unconfirmed],
+        "seconds": round(result.lasted_s, 1),
+        "findings": [finding_as_json(each, command) for each in result.findings],
+        "harmless": [finding_as_json(each, command) for each in result.harmless],
+        "accepted": [finding_as_json(each, command) | {"reason": reason} for each, reason in result.accepted],
+        "obsolete": result.obsolete,
+    }
+
+
+def finding_as_json(found: Finding, command: Sequence[str]) -> dict[str, object]:
+    """Return one finding."""
+    return {
+        "id": found.id,
+        "summary": found.sentence,
+        "disturbance": found.disturbance.id if found.disturbance else None,
+        "alike": [each.id for each in found.alike],
+        "seen": found.seen,
+        "runs": found.runs,
+        "undisturbed": {"seen": found.undisturbed_seen, "runs": found.undisturbed_runs},
+        "prevented": found.prevented,
+        "requests": [msgspec.to_builtins(each) for each in found.requests],
+        "differences": [
+            {
+                "kind": each.kind,
+                "step": each.phase,
+                "object": "/".join(each.object),
+                "path": each.path,
+                "expected": each.expected,
+                "actual": each.actual,
+            }
+            for each in found.differences
+        ],
+        "errors": found.errors,
+        "log": found.outcome.log,
+        "command": repeat_command(command, found.disturbance),
+    }

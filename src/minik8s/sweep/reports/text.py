@@ -1,0 +1,157 @@
+"""The report of a sweep as text. Each finding begins with its cause. Pure."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.disturbances.classes import cause
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.differences import Difference, main_difference, rank
+from minik8s.sweep.observation.objects import qualified
+from minik8s.sweep.verdict.findings import Finding, describe, shortened, step_text
+from minik8s.sweep.verdict.results import NotTried, SweepResult
+
+_LISTED_MAX = 12
+_ERRORS_MAX = 3
+_OF_THE_WHOLE_RUN = ("failed", "crashed", "recreated", "created")
+_WITHOUT_COMPARISON = ("stuck", "refused", "errors", "crashed", "endless")
+_NOT_REPEATED = ("--only", "--shard", "--budget", "--accept")
+"""Flags with a value that the command for a single disturbance does not have."""
+
+
+def report(result: SweepResult, command: Sequence[str] = ()) -> str:
+    """Return the whole report. `command` is the command line of the sweep; without it, it was a test."""
+    findings = [text(each, number, command) for number, each in enumerate(result.findings, 1)]
+    sections = [
+        _listed("An undisturbed run ends in this way:", result.undisturbed),
+        *([each] for each in findings),
+        _listed("Differences that do no harm:", [_with_alike(each) for each in result.harmless]),
+        _listed("Accepted:", [f"{_with_alike(each)} Reason: {reason}" for each, reason in result.accepted]),
+        _listed("Accepted, but not found any more, so that you can remove them:", result.obsolete),
+        summary(result),
+    ]
+    return "\n\n".join("\n".join(lines) for lines in sections if lines)
+
+
+def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
+    """Return the report of a finding."""
+    lines = []
+    if found.disturbance:
+        lines.append(f"Seen in {found.seen} of {found.runs} runs.")
+    if found.undisturbed_seen:
+        share = f"{found.undisturbed_seen} of {found.undisturbed_runs} runs"
+        lines.append(f"It also happens now and then without any disturbance: in {share}.")
+    if found.prevented:
+        lines.append(f"It depends on the timing: {found.prevented} disturbances have prevented it.")
+    lines += _listed("The program printed:", [*map(shortened, _telling_lines(found))])
+    heading = (
+        "Requests of the program around this moment:" if found.disturbance else "The last requests of the program:"
+    )
+    lines += _listed(heading, [*map(request_line, found.requests)])
+    if found.disturbance or main_difference(found.differences).kind not in _WITHOUT_COMPARISON:
+        lines += _differences(found)
+    lines += _listed("Single runs ended in the same way if", [f"- {cause(each)}" for each in found.alike])
+    if command:
+        lines.append(f"To repeat this run: {shlex.join(repeat_command(command, found.disturbance))}")
+    elif found.disturbance:
+        lines.append(f'To repeat only this run: @sweep(…, only="{found.disturbance.id}")')
+    lines.append(f"ID: {found.id}")
+    return "\n".join([f"{number}. {found.sentence}", *(f"   {line}" for line in lines)])
+
+
+def summary(result: SweepResult) -> list[str]:
+    """Return the last lines of a report: the number of findings, and what has become of the other disturbances."""
+    findings = counted(len(result.findings), "finding") if result.findings else "no findings"
+    if not (result.findings or result.is_complete):
+        findings = "no findings, but the sweep is incomplete" if result.disturbances else "no result"
+    accepted = f", {len(result.accepted)} accepted" if result.accepted else ""
+    lines = [f"{counted(result.disturbances, 'disturbance')} in {result.lasted_s:.0f} s: {findings}{accepted}"]
+    if result.has_ended_early:
+        end = "interrupted" if result.is_interrupted else f"ended early by an error ({result.error})"
+        lines.append(f"{end}: {result.tried} of {result.planned} disturbances were tried")
+    elif result.findings and not result.planned:
+        lines.append("nothing was disturbed, as the scenario goes wrong without that: correct or accept the findings")
+    if result.unconfirmed:
+        how = ", which is not confirmed" if result.has_ended_early else " once, but not when they were repeated"
+        lines.append(f"{len(result.unconfirmed)} more had an effect{how}")
+    lines += _listed(f"{len(result.without_effect)} more took no effect:", _reasons(result.without_effect))
+    if result.over_budget:
+        kinds = [each.kind for each in result.over_budget]
+        counts = ", ".join(f"{kinds.count(kind)} {kind}" for kind in dict.fromkeys(kinds))
+        lines.append(f"the budget did not suffice for {len(kinds)} more: {counts}")
+    return lines + _listed("not tried:", _reasons(result.not_tried))
+
+
+def progress(tried: int, planned: int, repetitions: int, left_s: float) -> str:
+    """Return a line that tells how far a sweep is. `repetitions`: how many runs are left that repeat an effect."""
+    time = f"{max(5, round(left_s / 5) * 5)} s" if left_s < 100 else f"{round(left_s / 60)} min"
+    waiting = f"; waiting for the program to recover in {counted(repetitions, 'repetition')}" if repetitions else ""
+    return f"{tried} of {counted(planned, 'disturbance')} tried{waiting}; about {time} left"
+
+
+def counted(count: int, noun: str) -> str:
+    """Return a number with a noun in its singular or plural."""
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def repeat_command(command: Sequence[str], disturbance: Disturbance | None) -> list[str]:
+    """Return the command line that repeats one disturbance of a sweep."""
+    place = command.index("--") if "--" in command else len(command)
+    options = [
+        option
+        for before, option in zip(["", *command], command[:place], strict=False)
+        if before not in _NOT_REPEATED and option.partition("=")[0] not in (*_NOT_REPEATED, "--save")
+    ]
+    return [*options, "--only", disturbance.id, *command[place:]] if disturbance else [*command]
+
+
+def request_line(request: LoggedRequest) -> str:
+    """Return a request with its time and its result."""
+    place = " ".join(filter(None, (request.verb, request.resource, qualified(request.namespace, request.name))))
+    return f"{request.at[11:23]} {place}: {request.code or 'no response'}  {shortened(request.message)}".rstrip()
+
+
+def _telling_lines(found: Finding) -> list[str]:
+    """Return the errors that the program has printed. One that has ended has printed the reason last."""
+    if any(each.kind == "crashed" for each in found.differences):
+        return found.errors[-_ERRORS_MAX:] or found.outcome.log[-_ERRORS_MAX:]
+    return found.errors[:_ERRORS_MAX]
+
+
+def _differences(found: Finding) -> Iterator[str]:
+    others = "undisturbed runs" if found.disturbance else "other undisturbed runs"
+    others = "the runs with these disturbances" if found.prevented else others
+    steps = found.outcome.steps
+
+    def step(one: Difference) -> int:
+        return one.phase if steps and one.kind not in _OF_THE_WHOLE_RUN else -1
+
+    for phase, differences in groupby(sorted(found.differences, key=lambda one: (step(one), rank(one))), step):
+        heading = f"Differences from {others}{f' {step_text(phase, steps)}' if phase >= 0 else ''}:"
+        yield from _listed(heading, [*map(_difference_line, differences)])
+
+
+def _difference_line(one: Difference) -> str:
+    match one.kind:
+        case "changed":
+            return f"{one.object}: {one.path}: {one.expected or 'not set'} → {one.actual or 'not set'}"
+        case "missing" | "extra" | "left":
+            return f"{one.object}: {one.expected} → {one.actual}"
+        case "failed":
+            return f"the test fails: {one.actual}"
+    return describe(one)
+
+
+def _with_alike(found: Finding) -> str:
+    return found.sentence + (f" Also after {counted(len(found.alike), 'other disturbance')}." if found.alike else "")
+
+
+def _reasons(parts: Sequence[NotTried]) -> list[str]:
+    return [f"{each.name}: {each.reason}" for each in parts]
+
+
+def _listed(heading: str, lines: Sequence[str]) -> list[str]:
+    """Return a heading with the first lines of a list; nothing if that is empty."""
+    more = [f"and {len(lines) - _LISTED_MAX} more"] if len(lines) > _LISTED_MAX else []
+    return [heading, *(f"  {line}" for line in (*lines[:_LISTED_MAX], *more))] if lines else []

@@ -1,0 +1,178 @@
+"""Decides when a run has settled after a step. A pure state machine: `run` polls the cluster, and feeds it samples.
+
+There are two times. Running time leaves out that in which the cluster waits for a CPU, so that a busy machine gets more
+time. Real time counts for long waits, which are for the pauses between the retries of a program.
+"""
+
+from collections.abc import Callable, Hashable, Sequence
+from enum import Enum, auto
+
+import msgspec
+
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.observation.loops import state_of
+
+_START_S = 30.0
+"""How long a program may take to start its watches, and to become the leader."""
+_FAILED_STARTS = 3
+"""A program that fails more often than this without changing any object is not waited for."""
+_LOAD_S = 5.0
+"""Longer waits are for pauses between retries, which do not take longer on a busy machine."""
+_BUSY_S = 120.0
+"""How long a program may use the CPU without changing any object, and how long a script may work."""
+_COMPARE_EVERY_S = 2.0
+"""Programs can also reach a goal by no longer failing, which changes no object."""
+_LOOP_CHANGES = 25
+_LOOP_SEARCH_AFTER_S = 2.0
+"""Most steps end earlier, and are spared the decoding of each change."""
+
+
+class RunTimeouts(msgspec.Struct, frozen=True):
+    """How long nothing may change until a run counts as settled, and when it counts as endless."""
+
+    settle_s: float = 3.0
+    """A run without a goal, or with differences that can be tolerated, has settled after this time."""
+    match_s: float = 0.3
+    """A run whose objects are as expected has settled after this time."""
+    recover_s: float = 8.0
+    """A run with other objects has settled after this time."""
+    loop_s: float = 10.0
+    """A run whose objects only return to earlier states for this time is in a loop."""
+    endless_s: float = 30.0
+    """A run that changes objects for this time longer will not settle."""
+    script_s: float = 30.0
+    """How long a script may be idle between two of its steps, unless `recover_s` is longer."""
+    is_brief: bool = False
+    """Whether a run may use the programs of the run before it, which saves their start."""
+
+
+class Match(Enum):
+    """How the state of a cluster compares with the goal of a step."""
+
+    EXACT = auto()
+    TOLERABLE = auto()
+    WRONG = auto()
+
+
+class WaitDecision(Enum):
+    """What a run does after a sample."""
+
+    WAIT = auto()
+    SYNC = auto()  # Make a request, which comes after all that the cluster has yet to do, and take a sample at once.
+    REACHED = auto()  # The run has settled at its goal, or has none.
+    MISSED = auto()  # The run has settled elsewhere.
+    ENDLESS = auto()
+
+
+class Sample(msgspec.Struct, frozen=True):
+    """What a run has observed at one moment."""
+
+    now_s: float
+    running_s: float
+    """The running time since the last sample."""
+    changes: Sequence[StoreChange] = ()
+    """The changes since the last sample."""
+    is_synced: bool = False
+    """Whether the sample follows the decision SYNC."""
+    is_busy: bool = False
+    """Whether a program uses a CPU, or is about to be started again."""
+    is_starting: bool = False
+    """Whether the programs have yet to start their watches, to elect a leader, or to make their first request."""
+    is_disturbed: bool = False
+    """Whether the disturbance still holds a program up."""
+    has_script: bool = False
+    """Whether a script has yet to end."""
+    exits: int = 0
+    hits: int = 0
+    """How often the programs have failed in this run, and how many requests the disturbance has affected."""
+
+
+class Patience:
+    """Decides whether a run still waits for its programs. One object serves all steps of a run."""
+
+    def __init__(self, timeouts: RunTimeouts) -> None:
+        self._script_max_s = max(timeouts.recover_s, timeouts.script_s)
+        self._starting_s = self._script_idle_s = 0.0
+        self._exits = 0  # when an object changed last
+
+    def is_active(self, sample: Sample) -> bool:
+        """Whether the programs are working, or are expected to."""
+        if sample.changes:
+            self._exits, self._script_idle_s = sample.exits, 0.0
+        self._starting_s = self._starting_s + sample.running_s if sample.is_starting else 0.0
+        if sample.exits - self._exits > _FAILED_STARTS + sample.hits:
+            return sample.is_disturbed  # It would start and fail for ever.
+        if sample.is_busy or sample.is_disturbed or (sample.is_starting and self._starting_s < _START_S):
+            self._script_idle_s = 0.0
+            return True
+        self._script_idle_s += sample.running_s
+        return sample.has_script and self._script_idle_s < self._script_max_s
+
+
+class Settling:
+    """The wait after one step of a run."""
+
+    def __init__(
+        self,
+        timeouts: RunTimeouts,
+        patience: Patience,
+        now_s: float,
+        goal: Callable[[], Match] | None = None,
+        delay_s: float = 0.0,
+    ) -> None:
+        """`delay_s`: for this time after a change, nothing may happen only because of the disturbance."""
+        self._timeouts, self._patience, self._goal, self._delay_s = timeouts, patience, goal, delay_s
+        self._long_s = delay_s + (timeouts.recover_s if goal else timeouts.settle_s)
+        self._begun_s = self._active_s = self._progress_s = now_s  # real times
+        self._waited_s = self._quiet_s = 0.0  # running times
+        self._compare_at_s = delay_s + timeouts.match_s  # of `_quiet_s`
+        self._changes: list[StoreChange] = []
+        self._states: set[Hashable] = set()
+        self._repeated = 0  # how many of the last changes have led to known states
+        self.last_changes: list[StoreChange] = []
+        """After the decision ENDLESS: the changes that did not end."""
+
+    def decide(self, sample: Sample) -> WaitDecision:
+        """Take the next sample, and return what to do."""
+        self._waited_s += sample.running_s
+        self._quiet_s += sample.running_s
+        self._changes += sample.changes
+        if self._patience.is_active(sample) or sample.changes:
+            self._quiet_s, self._active_s = 0.0, sample.now_s
+            self._compare_at_s = self._delay_s + self._timeouts.match_s
+        if self._is_looping(sample):
+            self.last_changes = self._changes[-self._repeated :]
+            return WaitDecision.ENDLESS
+        is_over = self._quiet_s >= min(self._long_s, _LOAD_S) and sample.now_s - self._active_s >= self._long_s
+        if is_over or (self._goal and self._quiet_s >= self._compare_at_s):
+            return self._compare(is_over=is_over) if sample.is_synced else WaitDecision.SYNC
+        limit_s = self._long_s + self._timeouts.endless_s
+        if sample.has_script or not self._changes:
+            limit_s = max(limit_s, _BUSY_S)
+        if self._waited_s > limit_s and not self._quiet_s:
+            # On a busy machine, writes take longer, too.
+            recent_s = self._long_s * (sample.now_s - self._begun_s) / self._waited_s
+            self.last_changes = [each for each in self._changes if each.at_s > sample.now_s - recent_s]
+            return WaitDecision.ENDLESS
+        return WaitDecision.WAIT
+
+    def _compare(self, *, is_over: bool) -> WaitDecision:
+        match = self._goal() if self._goal else Match.EXACT
+        tolerated_s = self._delay_s + self._timeouts.settle_s
+        if match is Match.EXACT or (match is Match.TOLERABLE and (is_over or self._quiet_s >= tolerated_s)):
+            return WaitDecision.REACHED
+        self._compare_at_s = tolerated_s if self._quiet_s < tolerated_s else self._quiet_s + _COMPARE_EVERY_S
+        return WaitDecision.MISSED if is_over else WaitDecision.WAIT
+
+    def _is_looping(self, sample: Sample) -> bool:
+        """Whether objects have changed many times, and for long, without any reaching a new state."""
+        if sample.is_disturbed or sample.now_s - self._begun_s < _LOOP_SEARCH_AFTER_S:
+            self._repeated, self._progress_s = 0, sample.now_s
+            return False
+        for state in map(state_of, sample.changes):
+            self._repeated += 1
+            if state not in self._states:
+                self._states.add(state)
+                self._repeated, self._progress_s = 0, sample.now_s
+        is_long = sample.now_s - self._progress_s >= self._timeouts.loop_s
+        return bool(sample.changes) and is_long and self._repeated >= _LOOP_CHANGES

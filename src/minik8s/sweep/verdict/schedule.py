@@ -1,0 +1,92 @@
+"""Decides which run a free cluster makes next, and estimates the time that is left. Pure.
+
+A repetition mostly waits for a program that does not recover. It begins at once, so that other runs use this time, but
+repetitions get at most half of the clusters while other runs are left.
+"""
+
+import zlib
+from collections import deque
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.verdict.trials import Trial
+
+
+class Shard(NamedTuple):
+    """One of several parts of a sweep, which run on different machines."""
+
+    number: int = 1  # from 1
+    shards: int = 1
+
+    def has(self, disturbance: Disturbance) -> bool:
+        """Whether a disturbance belongs to this part. That does not depend on the others, as plans can differ."""
+        return zlib.crc32(disturbance.id.encode()) % self.shards == self.number - 1
+
+
+@dataclass(frozen=True, eq=False)
+class Attempt:
+    """A run that a sweep wants to make."""
+
+    disturbance: Disturbance | None  # None: an undisturbed run that waits for the loser of a race to recover
+    trial: Trial | None = None  # what it repeats
+    is_second: bool = False  # whether the first run with the disturbance did not reach its request
+
+    @property
+    def is_repetition(self) -> bool:
+        """Whether it repeats a run that has ended differently."""
+        return bool(self.trial) or not self.disturbance
+
+    @property
+    def is_patient(self) -> bool:
+        """Whether it waits for the whole `--recover`. After one that has not recovered, the others need not."""
+        return self.is_repetition and not (self.trial and self.trial.seen)
+
+
+class RunSchedule:
+    """The runs of a sweep that wait for a cluster, and those that have one."""
+
+    def __init__(self, clusters: int, run_s: float, recover_s: float, *, has_budget: bool = False) -> None:
+        """`run_s`: how long an undisturbed run takes. With a budget, there may be no end at which to repeat runs."""
+        self._clusters, self._recover_s = clusters, recover_s
+        self._repetitions_max = max(clusters // 2, int(has_budget))
+        self._first_runs, self._repetitions = deque[Attempt](), deque[Attempt]()
+        self._running: dict[Attempt, tuple[float, bool]] = {}  # with its start, and whether it is patient
+        self._durations_s = [run_s]
+
+    def add(self, attempts: Iterable[Attempt]) -> None:
+        """Let runs wait for a cluster."""
+        for each in attempts:
+            (self._repetitions if each.is_repetition else self._first_runs).append(each)
+
+    def start(self, now_s: float) -> Iterator[Attempt]:
+        """Yield the runs that begin now."""
+        while len(self._running) < self._clusters and (self._first_runs or self._repetitions):
+            has_room = sum(each.is_repetition for each in self._running) < self._repetitions_max
+            attempt = ((self._repetitions if has_room else None) or self._first_runs or self._repetitions).popleft()
+            self._running[attempt] = now_s, attempt.is_patient
+            yield attempt
+
+    def end(self, attempt: Attempt, now_s: float) -> None:
+        """Free the cluster of a run."""
+        begun_s, _ = self._running.pop(attempt)
+        if not attempt.is_repetition:
+            self._durations_s.append(now_s - begun_s)
+
+    @property
+    def left(self) -> list[Attempt]:
+        """The runs that have not ended."""
+        return [*self._running, *self._first_runs, *self._repetitions]
+
+    def left_s(self, now_s: float) -> float:
+        """Estimate how long these runs take if no program recovers in a repetition."""
+        first_runs_s = [now_s - begun_s for each, (begun_s, _) in self._running.items() if not each.is_repetition]
+        # Quick runs end first. Without the time of those that still run, the estimate would be too low.
+        run_s = (sum(self._durations_s) + sum(first_runs_s) / 2) / len(self._durations_s)
+        times_s = [
+            max(run_s + self._recover_s * is_patient - (now_s - begun_s), run_s / 2)
+            for begun_s, is_patient in self._running.values()
+        ]
+        times_s += [run_s + self._recover_s * each.is_patient for each in (*self._first_runs, *self._repetitions)]
+        return max([sum(times_s) / self._clusters, *times_s])

@@ -1,0 +1,81 @@
+"""Judges the undisturbed runs of a scenario in themselves, and describes how they end. Pure.
+
+Comparisons with them mean nothing if the programs do not work there.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.failures import is_refused
+from minik8s.sweep.observation.objects import Document, qualified, usual
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, endless_changes
+from minik8s.sweep.observation.problems import custom_resources, is_ready, problems, status_text
+from minik8s.sweep.verdict.findings import Finding, describe, last_requests, shortened, step_text
+
+_LISTED_MAX = 3
+
+
+def usual_problems(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Finding]:
+    """Return what is wrong in most of the undisturbed runs, including accepted problems."""
+    of_runs = [{each.id: each for each in _problems(baseline, run)} for run in runs]
+    findings = []
+    for name in usual(of_runs):
+        seen = [(found[name], run) for found, run in zip(of_runs, runs, strict=True) if name in found]
+        problem, run = seen[-1]
+        requests = last_requests(run)
+        findings.append(Finding(None, [problem], requests, len(seen), len(runs), outcome=run, errors=run.error_log))
+    return findings
+
+
+def _problems(baseline: Baseline, run: RunOutcome) -> list[Difference]:
+    if endless := endless_changes(run, baseline.names):
+        return endless
+    return [each for each in problems(run, baseline.names) if not baseline.exemptions.is_ignored(each)]
+
+
+def limit(problem: Difference, *, has_simulated_pods: bool) -> str:
+    """Return what a sweep could not try because of a problem that is in `problems.UNFINISHED`."""
+    advice = " The pods are simulated, and answer nothing: --engine process runs them." if has_simulated_pods else ""
+    is_unscheduled = problem.object.kind == "Pod"
+    return f"what the program does next, as {describe(problem).removesuffix('.')}.{'' if is_unscheduled else advice}"
+
+
+def description(run: RunOutcome) -> list[str]:
+    """Return a line for the end of each step of an undisturbed run, and for failures that are no findings."""
+    lines = []
+    for phase, documents in enumerate(run.phases):
+        existing = [each for each in documents if not each.get("isDeleted")]
+        is_deletion = phase == len(run.steps)
+        if is_deletion:
+            state = f"{', '.join(_counts(existing))} left" if existing else "nothing is left"
+        else:
+            state = "; ".join([*_resources(existing), ", ".join(_counts(existing)) or "no object has changed"])
+        lines.append(f"{step_text(phase, run.steps)}: {state}")
+    return [*lines, *_failures(run)]
+
+
+def _resources(documents: Sequence[Document]) -> Iterator[str]:
+    resources = custom_resources(documents)
+    for each in resources[:_LISTED_MAX]:
+        name = qualified(each["metadata"].get("namespace", ""), each["metadata"]["name"])
+        yield f"{each['kind']} {name}: {status_text(each)}"
+
+
+def _counts(documents: Sequence[Document]) -> Iterator[str]:
+    ready = sum(each["kind"] == "Pod" and bool(is_ready(each)) for each in documents)
+    for kind, count in sorted(Counter(each["kind"] for each in documents).items()):
+        yield f"{count} {kind} ({ready} ready)" if kind == "Pod" else f"{count} {kind}"
+
+
+def _failures(run: RunOutcome) -> Iterator[str]:
+    last = {
+        (each.verb, each.resource, each.namespace, each.name): each for each in (*run.start_requests, *run.requests)
+    }
+    for each in [*filter(is_refused, last.values())][:_LISTED_MAX]:
+        target = f"{each.verb} {each.resource} {qualified(each.namespace, each.name)}".strip()
+        yield f"refused: `{target}`: {each.code} {shortened(each.message)}"
+    for line in [*dict.fromkeys(line for lines in run.errors.values() for line in lines)][:1]:
+        yield f"logged again and again: {shortened(line)}"
+    if run.exit_codes:
+        yield f"the program has ended with the exit code {run.exit_codes[-1]}, and was started again"

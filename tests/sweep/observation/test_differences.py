@@ -1,0 +1,79 @@
+"""Which differences do harm, and which the user has exempted."""
+
+import pytest
+
+from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful, main_difference
+from minik8s.sweep.observation.objects import ObjectId, fields
+
+WEB = ObjectId(("Website", "default", "web"))
+
+
+def changed(path: str, expected: str = '"a"', actual: str = '"b"') -> Difference:
+    return Difference("changed", 0, WEB, path, expected, actual)
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [
+        changed("status.phase", "", '"Failed"'),
+        changed("status.conditions[Available].status", '"True"', ""),
+        changed("status.conditions[Degraded].status", "", '"True"'),
+        changed("status.readyReplicas", "3", "2"),
+        changed("status.url", '"a"', ""),
+        changed("spec.replicas", "3", "2"),
+        changed("data.text"),
+        changed("metadata.labels.role", '"leader"', ""),
+        changed("metadata.finalizers[0]", '"a"', ""),
+        Difference("left", 1, ObjectId(("Secret", "default", "sh.helm.release.v1.web.v1"))),
+    ],
+    ids=lambda each: each.id,
+)
+def test_what_is_missing_left_or_stuck_does_harm(difference: Difference) -> None:
+    assert is_harmful(difference)
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [
+        changed("status.conditions[Available].reason"),
+        changed("status.retries", "0", "1"),
+        changed("status.lastError", "", '"timeout"'),
+        changed("metadata.annotations.revision", '"1"', '"2"'),
+        Difference("extra", 0, ObjectId(("Secret", "default", "sh.helm.release.v1.web.*")), "", "0", "1"),
+    ],
+    ids=lambda each: each.id,
+)
+def test_another_record_of_the_way_does_not(difference: Difference) -> None:
+    assert not is_harmful(difference)
+    assert main_difference([difference, Difference("left", 1, WEB)]).kind == "left"
+
+
+def test_a_condition_that_is_false_equals_one_that_is_absent() -> None:
+    available, progressing = {"type": "Available", "status": "True"}, {"type": "Progressing", "status": "False"}
+    assert fields({"status": {"conditions": [progressing, available]}}) == fields(
+        {"status": {"conditions": [available]}}
+    )
+
+
+@pytest.mark.parametrize(
+    ("pattern", "is_ignored"),
+    [
+        ("Website", True),
+        ("Website:status", True),
+        ("*:status.conditions[Ready]", True),
+        ("Website:status.conditions[*].status", True),
+        ("Website:status.cond", False),
+        ("Web", False),
+    ],
+)
+def test_a_field_is_ignored_with_all_below_it(pattern: str, is_ignored: bool) -> None:
+    assert Exemptions([pattern]).is_ignored(changed("status.conditions[Ready].status")) == is_ignored
+
+
+def test_an_ignored_field_does_not_hide_a_missing_object() -> None:
+    assert not Exemptions(["Website:*"]).is_ignored(Difference("missing", 0, WEB))
+
+
+def test_a_field_without_a_kind_is_refused() -> None:
+    with pytest.raises(ValueError, match="is not a kind"):
+        Exemptions(["status.phase"])

@@ -1,0 +1,49 @@
+"""Which failures of a program go on, and which lines of its log explain them."""
+
+import pytest
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.observation.failures import RepeatedFailures, error_lines
+
+
+def after(*attempts: tuple[float, int]) -> list[int]:
+    """Return the codes that are still refused 3 s after the last change, given attempts with their times and codes."""
+    failures = RepeatedFailures()
+    failures.add(100.0, [], [], has_changed=True)
+    for at_s, code in attempts:
+        failures.add(100 + at_s, [LoggedRequest("update", "secrets", code=code)], [], has_changed=False)
+    failures.add(103.0, [], [], has_changed=False)
+    return [each.code for each in failures.requests]
+
+
+def test_a_request_is_still_refused_if_it_is_repeated_after_the_last_change() -> None:
+    assert after((0.4, 403), (0.8, 403), (1.6, 403)) == [403]
+
+
+@pytest.mark.parametrize(
+    "attempts",
+    [[(2, 403)], [(0.1, 403), (0.2, 403)], [(1, 403), (2, 403), (2.5, 200)], [(1, 409), (2, 409)]],
+    ids=["once", "given up", "succeeded", "conflicts"],
+)
+def test_other_requests_are_not(attempts: list[tuple[float, int]]) -> None:
+    assert after(*attempts) == []
+
+
+def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
+    failures = RepeatedFailures()
+    lines = [f'{{"level":"error","ts":{n},"reconcileID":"{n}f3a-b{n}c","error":"no label"}}' for n in (1, 2)]
+    for number, line in enumerate(lines, 1):
+        failures.add(number, [], [line, "INFO no error"], has_changed=False)
+    assert failures.errors == lines[1:]
+
+
+def test_a_report_shows_each_new_error_once_without_its_stack() -> None:
+    log = [
+        "12:00:01 ERROR no metrics",
+        "12:00:02 ERROR Reconciler error",
+        "example.com/errors.(*Controller).handle",
+        "\t/src/errors.go:12",
+        "12:00:03 ERROR Reconciler error",
+        "Error: UPGRADE FAILED: another operation is in progress",
+    ]
+    assert error_lines(log, usual=["11:59:00 ERROR no metrics"]) == [log[1], log[-1]]

@@ -1,0 +1,111 @@
+"""When a run has settled, in virtual time."""
+
+import json
+from collections.abc import Callable
+from itertools import count
+from typing import Any
+
+import pytest
+
+from minik8s.sweep.observation.changes import StoreChange
+from minik8s.sweep.runs.settling import Match, Patience, RunTimeouts, Sample, Settling, WaitDecision
+
+TIMEOUTS = RunTimeouts()
+
+
+def change(now_s: float, key: str = "a", **status: Any) -> dict[str, Any]:
+    return {"changes": [StoreChange(key, json.dumps({"status": status}).encode(), False, 1, now_s)]}
+
+
+def settle(
+    observe: Callable[[float], dict[str, Any]] = lambda now_s: {},
+    goal: Callable[[float], Match] | None = None,
+    *,
+    running_share: float = 1.0,
+    delay_s: float = 0.0,
+) -> tuple[WaitDecision, int]:
+    """Poll ten times a second, and return the decision with its time in whole seconds."""
+    now_s = 0.0
+    settling = Settling(TIMEOUTS, Patience(TIMEOUTS), now_s, goal and (lambda: goal(now_s)), delay_s)
+    for poll in count(1):
+        now_s = poll / 10
+        decision = settling.decide(Sample(now_s, running_share / 10, **observe(now_s)))
+        if decision is WaitDecision.SYNC:
+            decision = settling.decide(Sample(now_s, 0.0, is_synced=True))
+        if decision is not WaitDecision.WAIT or now_s > 1000:
+            break
+    return decision, round(now_s)
+
+
+@pytest.mark.parametrize(
+    ("match", "end"),
+    [
+        (Match.EXACT, (WaitDecision.REACHED, 0)),
+        (Match.TOLERABLE, (WaitDecision.REACHED, 3)),
+        (Match.WRONG, (WaitDecision.MISSED, 8)),
+    ],
+)
+def test_the_wait_depends_on_the_objects(match: Match, end: tuple[WaitDecision, int]) -> None:
+    assert settle(goal=lambda _: match) == end
+
+
+def test_the_wait_begins_again_with_each_change() -> None:
+    assert settle(lambda now_s: change(now_s) if now_s in (2, 4) else {}) == (WaitDecision.REACHED, 7)
+
+
+def test_a_goal_that_is_reached_without_a_change_ends_the_wait() -> None:
+    assert settle(goal=lambda now_s: Match.TOLERABLE if now_s > 4 else Match.WRONG) == (WaitDecision.REACHED, 5)
+
+
+def test_late_events_prolong_the_wait() -> None:
+    assert settle(goal=lambda _: Match.EXACT, delay_s=1.5) == (WaitDecision.REACHED, 2)
+
+
+def test_a_change_that_the_last_request_brings_to_light_counts() -> None:
+    settling = Settling(TIMEOUTS, Patience(TIMEOUTS), 0.0)
+    assert settling.decide(Sample(3.0, 3.0)) is WaitDecision.SYNC
+    assert settling.decide(Sample(3.0, 0.0, is_synced=True, **change(3.0))) is WaitDecision.WAIT
+
+
+def test_a_busy_machine_gets_more_time_for_its_work_but_not_for_pauses() -> None:
+    assert settle(running_share=0.25) == (WaitDecision.REACHED, 12)
+    assert settle(goal=lambda _: Match.WRONG, running_share=0.25) == (WaitDecision.MISSED, 20)
+
+
+@pytest.mark.parametrize("activity", ["is_busy", "is_starting", "is_disturbed"])
+def test_a_program_that_is_active_is_waited_for(activity: str) -> None:
+    assert settle(lambda now_s: {activity: now_s <= 20}) == (WaitDecision.REACHED, 23)
+
+
+@pytest.mark.parametrize(("activity", "end_s"), [("is_starting", 33), ("has_script", 33), ("is_busy", 120)])
+def test_no_program_is_waited_for_without_end(activity: str, end_s: int) -> None:
+    assert settle(lambda _: {activity: True})[1] == end_s
+
+
+def test_a_script_may_take_long_if_it_is_not_idle_for_long() -> None:
+    def script(now_s: float) -> dict[str, Any]:
+        return {"has_script": now_s <= 70} | (change(now_s, str(now_s)) if now_s in (20, 40, 60) else {})
+
+    assert settle(script) == (WaitDecision.REACHED, 73)
+
+
+def test_a_program_that_always_fails_is_not_waited_for() -> None:
+    assert settle(lambda now_s: {"is_busy": True, "exits": int(now_s)}) == (WaitDecision.REACHED, 7)
+
+
+@pytest.mark.parametrize("running_share", [1.0, 0.1])
+def test_a_loop_is_recognized_within_seconds_also_on_a_busy_machine(running_share: float) -> None:
+    loop = settle(lambda now_s: change(now_s, count=round(now_s * 10)), running_share=running_share)
+    assert loop == (WaitDecision.ENDLESS, 12)
+
+
+def test_a_rollout_is_no_loop() -> None:
+    def rollout(now_s: float) -> dict[str, Any]:
+        key = f"pod-{now_s}" if now_s % 4 == 0 else "owner"
+        return change(now_s, key, ready=round(now_s * 10)) if now_s <= 25 else {}
+
+    assert settle(rollout) == (WaitDecision.REACHED, 28)
+
+
+def test_new_objects_without_end_do_not_settle() -> None:
+    assert settle(lambda now_s: change(now_s, str(now_s))) == (WaitDecision.ENDLESS, 33)

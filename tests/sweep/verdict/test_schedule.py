@@ -1,0 +1,31 @@
+"""Which run comes next, and how long a sweep will take."""
+
+from minik8s.sweep.disturbances.classes import parse
+from minik8s.sweep.verdict.schedule import Attempt, RunSchedule
+
+LOST = parse("lost:create:services:default/web:1")
+
+
+def schedule(clusters: int, first_runs: int, repetitions: int) -> RunSchedule:
+    runs = RunSchedule(clusters, run_s=4, recover_s=90)
+    runs.add([*(Attempt(None) for _ in range(repetitions)), *(Attempt(LOST) for _ in range(first_runs))])
+    return runs
+
+
+def test_repetitions_wait_beside_other_runs_in_half_of_the_clusters() -> None:
+    assert [each.is_repetition for each in schedule(4, 9, 9).start(0)] == [True, True, False, False]
+    assert [each.is_repetition for each in schedule(4, 1, 9).start(0)] == [True, True, False, True]
+
+
+def test_a_single_cluster_confirms_at_the_end() -> None:
+    assert [each.is_repetition for each in schedule(1, 9, 9).start(0)] == [False]
+
+
+def test_the_time_left_is_known_from_the_start() -> None:
+    assert schedule(8, 80, 0).left_s(0) == 40
+
+
+def test_the_time_left_falls_while_a_repetition_waits() -> None:
+    runs = schedule(8, 0, 2)
+    assert len([*runs.start(0)]) == 2
+    assert [runs.left_s(now_s) for now_s in (0, 30, 60)] == [94, 64, 34]
