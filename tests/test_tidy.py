@@ -94,7 +94,7 @@ ORDER = {
     "node/ingress": """
         headers exchange body verification http1 http2 * gateway nginx proxy server gateway_controller ingress
     """,
-    "node/kubelet": "runtime spec lifecycle logs probes volumes images devices pods node server kubelet",
+    "node/kubelet": "runtime spec lifecycle logs probes volumes images devices pods node server config parts * kubelet",
     "node/kubelet/volumes": "* csi",
     "node/proxy": "* proxy",
     "node/runtime": "errors addresses state id_prefixes images cdi engines * streaming service server",

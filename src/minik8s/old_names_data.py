@@ -1446,6 +1446,9 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.images.image_gc": {"Image": "node.kubelet.images.image_gc.UnusedImage"},
     "node.kubelet.images.pull_records": {"Key": "node.kubelet.images.pull_records.PullCredentials"},
     "node.kubelet.images.puller": {"Puller": "node.kubelet.images.puller.ImagePuller"},
+    "node.kubelet.kubelet": {
+        "UNIFIED_CGROUPS": "node.kubelet.host_parts.UNIFIED_CGROUPS",
+    },
     "node.kubelet.lifecycle.container_attempts": {
         "Attempts": "node.kubelet.lifecycle.container_attempts.ContainerAttempts"
     },

@@ -284,7 +284,8 @@ def command(
     """
     from minik8s.client.certificates import of_kubelet
     from minik8s.client.client import Client
-    from minik8s.node.kubelet.kubelet import Config, Kubelet
+    from minik8s.node.kubelet.config import Config
+    from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
     from minik8s.node.kubelet.logs.log_rotation import LogPolicy
     from minik8s.node.kubelet.node import machine_facts

@@ -231,6 +231,15 @@ Example:
     "`never`: they run until they are stopped, except init containers and those of Jobs. The annotation "
     "fake.minik8s.io/completion of a pod takes precedence.",
 )
+@click.option(
+    "--pod-lifecycle",
+    type=click.Choice(["full", "short"]),
+    default="full",
+    show_default=True,
+    help="What clients see of a pod's start and end. `full`: the states, conditions and events of a real kubelet. "
+    "`short`, for large simulations: a pod is running and ready with its first status, is deleted without a last "
+    "one, and has events only about problems.",
+)
 @component
 def command(
     instances: str,
@@ -251,16 +260,17 @@ def command(
     cluster_dir: str,
     allowed_unsafe_sysctls: tuple[str, ...],
     completion: str,
+    pod_lifecycle: str,
 ) -> Component:
     """Run simulated nodes, for tests of software that only uses the API: operators, controllers, schedulers.
 
     Pods of any image are reported as running and ready. docs/fake.md describes annotations that make them fail.
     """
     from minik8s.client.client import Client
+    from minik8s.node.kubelet.config import Config
     from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevices
-    from minik8s.node.kubelet.kubelet import Config, Kubelet
+    from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
-    from minik8s.node.kubelet.logs.log_rotation import LogPolicy
     from minik8s.node.kubelet.node.node import HostFacts
     from minik8s.node.runtime import server as runtime
 
@@ -306,13 +316,13 @@ def command(
             runtime_endpoint=f"unix://{home}/cri.sock",
             identity=Identity(certificate, key, authority),
             crash_loop=crash_loop,
-            logs=LogPolicy(check_s=3600),  # The logs have only one line each.
             has_fake_runtime=True,
             missing=missing,
             # All components are on this machine, so the first node shows them.
             components=None if kubelets else kubelets_command.components_of(cluster_dir, name),
             allowed_sysctls=allowed_unsafe_sysctls,
             completion=completion,
+            has_short_lifecycle=pod_lifecycle == "short",
             lease_duration_s=math.ceil(node_lease_duration),
         )
         # Stopping simulated containers would only take time. Pods are unchanged when the nodes start again.

@@ -14,7 +14,13 @@ from minik8s.cli.options.which_cluster import complete_cluster
 from minik8s.cluster.launch import Launch, start
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.records.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load
-from minik8s.cluster.records.requested_settings import ENGINES, IP_FAMILIES, RequestedSettings, resolve_settings
+from minik8s.cluster.records.requested_settings import (
+    ENGINES,
+    IP_FAMILIES,
+    POD_LIFECYCLES,
+    RequestedSettings,
+    resolve_settings,
+)
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.waiting import StartupError
 from minik8s.kit.process.errors import StartError
@@ -91,6 +97,14 @@ _GROUPS = {
     "have the program. `oci`: images, on nodes with their own networks. `fake`: nothing, pods are only "
     "reported as running. `minik8s doctor` shows which of them this machine supports. You cannot change "
     "this later.  [default: process; an existing cluster keeps its engine]",
+)
+@click.option(
+    "--pod-lifecycle",
+    type=click.Choice(POD_LIFECYCLES),
+    help="What clients see of the start and the end of simulated pods. `full`: the states, conditions and events of a "
+    "real kubelet. `short`, for large simulations: a pod is running and ready with its first status, is deleted "
+    "without a last one, and has events only about problems. `short` needs --engine fake. To change it, stop the "
+    "cluster first.  [default: full; an existing cluster keeps its lifecycle]",
 )
 @click.option(
     "--ip-families",
@@ -202,6 +216,7 @@ def command(
     no_cloud: bool,
     nodes: int | None,
     engine: str | None,
+    pod_lifecycle: str | None,
     ip_families: str | None,
     kubernetes_version: str | None,
     advertise_address: str | None,
@@ -239,6 +254,7 @@ def command(
         kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
         extra_config=extra_config,
         engine=engine,
+        pod_lifecycle=pod_lifecycle,
         ip_families=ip_families,
         kubernetes_version=kubernetes_version,
         links=links,

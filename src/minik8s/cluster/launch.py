@@ -35,6 +35,8 @@ from minik8s.cluster.teardown import Teardown, stop_cluster
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
+_MANY_NODES = 100  # From this size on, the short lifecycle of simulated pods is suggested.
+
 
 def start(
     directory: Path,
@@ -212,6 +214,11 @@ class Launch:
         if cluster.engine == "process":
             self._progress.say(
                 "containers run as local programs if their command exists on this machine, otherwise from their image"
+            )
+        if cluster.engine == "fake" and cluster.nodes >= _MANY_NODES and cluster.pod_lifecycle == "full":
+            self._progress.say(
+                "simulated pods have all states and events of real ones; thousands of them start faster if you stop "
+                "the cluster and start it with --pod-lifecycle short"
             )
         flag = f" --kubeconfig {file}" if cluster.kubeconfig else ""
         kubectl = "kubectl" if shutil.which("kubectl") else "minik8s kubectl"

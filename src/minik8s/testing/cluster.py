@@ -59,6 +59,7 @@ class Cluster(FaultInjection):
         compact: bool | None = None,
         extra_config: Mapping[str, str] | None = None,
         kubernetes_version: str | None = None,
+        pod_lifecycle: str | None = None,
     ) -> None:
         """Set the size of the cluster, and how its nodes run pods. The cluster starts with the `with` block.
 
@@ -72,7 +73,11 @@ class Cluster(FaultInjection):
         `{"controllers.controllers": "*,-deployment"}`.
 
         `kubernetes_version`: a release such as `1.24`, whose API versions are served in addition to those of today.
+
+        `pod_lifecycle`: with the engine `fake`, `short` leaves out the states and events of the start and the end of
+        pods, for tests with thousands of them. Default: `full`, as on a real node.
         """
+        self._pod_lifecycle = pod_lifecycle
         self._kubernetes_version = kubernetes_version
         self._extra_config = _TEMPORARY | dict(extra_config or {})
         self._compact = nodes <= _COMPACT_NODES_MAX if compact is None else compact
@@ -132,6 +137,7 @@ class Cluster(FaultInjection):
             apiservers=self._apiservers,
             nodes=self._nodes,
             engine=self._engine,
+            pod_lifecycle=self._pod_lifecycle,
             kubernetes_version=self._kubernetes_version,
             kubeconfig=str(directory / "kubeconfig"),
             links=True,

@@ -15,7 +15,8 @@ from minik8s.client.client import Client
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.crypto.tls import Authority, client_context
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.kubelet import Config, Kubelet
+from minik8s.node.kubelet.config import Config
+from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.logs.log_rotation import LogPolicy
 from minik8s.node.kubelet.node.eviction import EvictionPolicy

@@ -227,6 +227,7 @@ class _Layout:
         flags: Flags = {
             "instances": self._site.instances(names),
             "root-dir": self._directory / "nodes",
+            "pod-lifecycle": self._cluster.pod_lifecycle,
             "server": self._cluster.api_servers,
             "certificates-dir": self._certificates.directory,
             "proxy-client-cert-file": proxy.cert_file,

@@ -96,6 +96,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     links: bool = False  # whether connections to stores use a relay, so that `minik8s fault` can cut them
     kubernetes_version: str = ""  # the release whose removed API versions are served as well; "": none
     history_bytes: int | None = None  # disk space for old versions of objects; None: the default
+    pod_lifecycle: str = "full"  # of simulated pods; or "short"
     advertise_address: str = ""  # the address for other machines that join; "": none can join
     control_plane_endpoint: str = ""  # HOST[:PORT] of the user that leads to any machine of the control plane
     store_ip: str = "127.0.0.1"  # the address where stores listen; advertise_address if other machines can have members

@@ -42,6 +42,7 @@ from minik8s.cluster.records.kubelet_directories import check_kubelet_directory
 from minik8s.kit.data import ids
 
 ENGINES = ("process", "oci", "fake")
+POD_LIFECYCLES = ("full", "short")
 IP_FAMILIES = ("ipv4", "ipv4,ipv6")
 _DEFAULT = {"stores": 3, "apiservers": 2, "nodes": 2}
 _ELECTED = ("schedulers", "controllers")  # With two API servers there are two of each, one of them as standby.
@@ -62,6 +63,7 @@ class RequestedSettings(msgspec.Struct, frozen=True, kw_only=True):
     kubeconfig: str = ""
     extra_config: dict[str, str] | None = None
     engine: str | None = None
+    pod_lifecycle: str | None = None  # one of POD_LIFECYCLES
     ip_families: str | None = None  # one of IP_FAMILIES
     no_cloud: bool = False
     links: bool = False
@@ -107,6 +109,7 @@ def resolve_settings(
     engine = settings.engine or (previous.engine if previous else "process")
     check(settings.name, directory, **size, engine=engine)
     _check_kept(previous, settings)
+    _check_pod_lifecycle(settings.pod_lifecycle, engine)
     if previous:
         size["stores"] = previous.stores  # `replicas` changes the number of a running store.
     if engine != "fake":
@@ -203,6 +206,7 @@ def _with_addresses(
         extra_config=extra_config,
         control_plane_endpoint=endpoint,
         history_bytes=history_bytes,
+        pod_lifecycle=settings.pod_lifecycle or cluster.pod_lifecycle,
         kubernetes_version=cluster.kubernetes_version if kubernetes_version is None else kubernetes_version,
     )
 
@@ -211,7 +215,7 @@ def _at_start(cluster: Cluster) -> tuple[object, ...]:
     """Return the settings that users can change, and that take effect at the next start."""
     counts = cluster.apiservers, cluster.nodes, cluster.schedulers, cluster.controllers
     endpoint, version = cluster.control_plane_endpoint, cluster.kubernetes_version
-    return *counts, cluster.store, cluster.extra_config, endpoint, version, cluster.history_bytes
+    return *counts, cluster.store, cluster.extra_config, endpoint, version, cluster.history_bytes, cluster.pod_lifecycle
 
 
 def _new(settings: RequestedSettings, size: dict[str, int], network: int) -> Cluster:
@@ -271,6 +275,14 @@ def _check_kept(previous: Cluster | None, settings: RequestedSettings) -> None:
         raise ClusterError(f"cluster {settings.name} has {has}, not {settings.advertise_address}: {again}")
     if (previous.store is None) != (settings.store is None) and settings.store is not None:
         raise ClusterError(f"cluster {settings.name} has its own store, not --store-endpoints: {again}")
+
+
+def _check_pod_lifecycle(lifecycle: str | None, engine: str) -> None:
+    """Check that the engine has this lifecycle of pods. Raises ClusterError."""
+    if lifecycle not in (None, *POD_LIFECYCLES):
+        raise ClusterError(f"there is no pod lifecycle {lifecycle!r}; there are {', '.join(POD_LIFECYCLES)}")
+    if lifecycle == "short" and engine != "fake":
+        raise ClusterError(f"--pod-lifecycle short needs --engine fake: the engine {engine} runs real containers")
 
 
 def check_advertised(cluster: Cluster, nodes: int) -> None:

@@ -72,6 +72,7 @@ class Container:
         self._program: Program | None = None
         self._starting = asyncio.Lock()
         """Held by `start`, so that `stop` waits for it and finds the program."""
+        self.exits_at_start = False
         self._is_removed = False
         if record.state == "exited":
             self.exited.set()
@@ -82,6 +83,7 @@ class Container:
         Raises RuntimeFault if it can never run, and OSError.
         """
         prepared = self._engine.prepare(replace(self.bundle, edits=edits or OciEdits()))
+        self.exits_at_start = prepared.exits_at_start
         self.record.image_ref = prepared.image_ref
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)

@@ -251,6 +251,8 @@ class RuntimeService:
         await container.start()
         assert self._spawn is not None, "open comes first"
         self._spawn(container.run())
+        if container.exits_at_start:
+            await container.exited.wait()
         return cri.StartContainerResponse()
 
     async def stop_container(self, request: cri.StopContainerRequest) -> cri.StopContainerResponse:

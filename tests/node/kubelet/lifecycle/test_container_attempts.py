@@ -35,7 +35,10 @@ def test_a_failure_is_known_until_the_next_success():
     found, error = attempts(), LaunchError("CreateContainerError", "no")
     for action, name in ((RunSandbox(0), ""), (StartContainer("c", 0), "c")):
         found.fail(action, error)
-        assert (found.failures[name].reason, found.crash_loops[name].delay_s) == ("CreateContainerError", 10)
+        assert (found.failures[name].reason, found.crash_loops[name].delay_s) == (
+            "CreateContainerError",
+            10 if name else 0.5,
+        )
         found.succeed(name)
         assert not found.failures
     assert [*found.crash_loops] == ["c"]  # A container that starts may crash all the same.

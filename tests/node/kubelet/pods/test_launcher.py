@@ -11,13 +11,14 @@ from minik8s.kit.process import kernel
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods.cgroups import PodCgroups
 from minik8s.node.kubelet.pods.launcher import Launcher
+from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
 from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
 from minik8s.node.kubelet.spec.dns import ClusterDns
 from minik8s.node.kubelet.spec.resources import HostResources
 from tests.node.kubelet.factories import make_pod
 
 
-def launcher_in(root, **more):
+def launcher_in(root, kind=Launcher, **more):
     """With stand-ins for whatever is not given."""
     parts = dict.fromkeys(("cri", "client", "events", "tokens", "services", "hosts", "runtime"), Mock())
     parts |= {
@@ -26,7 +27,7 @@ def launcher_in(root, **more):
         "allocatable": {},
         "host": HostResources({}, has_unified_cgroups=True),
     }
-    return Launcher(**parts | more, root=root)
+    return kind(**parts | more, root=root)
 
 
 @pytest.mark.parametrize("is_stuck", [False, True])
@@ -71,7 +72,9 @@ def test_an_event_names_what_lets_a_pod_start_without_a_secret(tmp_path, annotat
     pod.metadata.annotations = annotations
     client, events = Mock(get=AsyncMock(side_effect=not_found("secrets", "", "none"))), Mock()
     hosts = Mock(cluster=ClusterDns())
-    launcher = launcher_in(tmp_path, cri=Mock(run_sandbox=AsyncMock()), client=client, events=events, hosts=hosts)
+    launcher = launcher_in(
+        tmp_path, SimulatedLauncher, cri=Mock(run_sandbox=AsyncMock()), client=client, events=events, hosts=hosts
+    )
     asyncio.run(launcher.run_sandbox(simulated_pod(pod, missing=missing), 0))
     assert events.event.call_args.args[3] == f'starting without secret "none", {expected}'
 

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.lifecycle import restarts
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import pod_worker
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
+from minik8s.node.kubelet.pods.report_policy import ReportPolicy
 from minik8s.node.kubelet.probes.handlers import HandlerResult
 from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeView
 from minik8s.node.kubelet.spec.resources import HostResources
@@ -82,7 +82,7 @@ def worker_of(
     handlers: Any = None,
     room: Any = nothing,
     clock: Any = None,
-    runs_programs: bool = True,
+    reports: ReportPolicy | None = None,
 ) -> PodWorker:
     launcher: Any = SimpleNamespace(
         cgroups=None,
@@ -96,13 +96,13 @@ def worker_of(
         clean_up=nothing,
         with_messages=without_messages,
         device_statuses=lambda pod: {},
-        runs_programs=runs_programs,
     )
     return PodWorker(
         "u1",
         launcher=launcher,
         handlers=handlers or SimpleNamespace(),
         policy=CrashLoopPolicy(),
+        reports=reports or ReportPolicy(),
         clock=clock or SystemClock(),
         runtime_name=lambda: "minik8s",
         network_is_ready=lambda: True,
@@ -158,11 +158,11 @@ def test_a_pod_that_is_deleted_while_a_container_starts_ends(*, is_forced: bool)
 
 
 @pytest.mark.parametrize("finalizers", [[], ["example.com/wait"]])
-def test_the_end_of_a_simulated_pod_is_reported_only_if_somebody_can_see_it(finalizers: list[str]) -> None:
+def test_the_short_lifecycle_reports_the_end_only_of_pods_with_finalizers(finalizers: list[str]) -> None:
     async def main() -> None:
         told = Told()
         told.run = nothing  # type: ignore[method-assign]
-        worker = worker_of(told, Runtime(view(running())), runs_programs=False)
+        worker = worker_of(told, Runtime(view(running())), reports=ReportPolicy(is_short=True))
         pod = make_pod(deleting=True)
         assert pod.metadata is not None
         worker.update(replace(pod, metadata=replace(pod.metadata, finalizers=finalizers)))
@@ -242,9 +242,7 @@ def test_a_container_that_starts_again_with_all_others_tells_how_it_ended() -> N
     asyncio.run(main())
 
 
-def test_a_command_that_ends_at_once_is_never_called_ready(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(restarts, "SETTLED_S", 1000.0, raising=False)
-
+def test_a_command_that_ends_at_once_is_never_called_ready() -> None:
     class Watched(Runtime):
         looks = 0
 
@@ -258,7 +256,7 @@ def test_a_command_that_ends_at_once_is_never_called_ready(monkeypatch: pytest.M
             return "c0"
 
         told, runtime = Told(), Watched(view())
-        worker = worker_of(told, runtime, start=start)
+        worker = worker_of(told, runtime, start=start, reports=ReportPolicy(settling_s=1000.0))
         worker.update(make_pod(restart="Never"))
         working = asyncio.ensure_future(worker.run())
         await until(lambda: runtime.found.containers and runtime.looks, within_s=10)

@@ -1,5 +1,6 @@
 """Pods whose programs do not run."""
 
+import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
@@ -11,12 +12,17 @@ from tests.node.kubelet.factories import make_pod
 PROBE = {"httpGet": {"port": 80}}
 
 
-def test_nobody_is_asked_whether_it_is_well():
+@pytest.mark.parametrize("is_short", [False, True])
+def test_no_probe_or_hook_needs_a_program(is_short):
     container = {"name": "c", "livenessProbe": PROBE, "readinessProbe": PROBE, "startupProbe": PROBE}
     hooked = container | {"name": "d", "lifecycle": {"preStop": {"exec": {"command": ["x"]}}}}
-    pod = simulated_pod(make_pod(containers=[container, hooked], initContainers=[container | {"name": "i"}]))
+    pod = simulated_pod(
+        make_pod(containers=[container, hooked], initContainers=[container | {"name": "i"}]), is_short=is_short
+    )
     for each in (*pod.spec.containers, *pod.spec.initContainers):
-        assert not (each.livenessProbe or each.readinessProbe or each.startupProbe or each.lifecycle)
+        assert not (each.livenessProbe or each.lifecycle)
+        for probe in (each.readinessProbe, each.startupProbe):
+            assert probe is None if is_short else not (probe.httpGet or probe.initialDelaySeconds)
 
 
 def test_containers_are_ready_when_an_annotation_says():

@@ -54,7 +54,12 @@ UNREADY = "Ready ContainersReady"
             f"Succeeded: Completed* not PodReadyToStartContainers {UNREADY}", id="succeeded",
         ),
         pytest.param(
-            make_pod(restart="Never"), view(ended(code=3)), {}, f"Failed: Error* not {UNREADY}", id="failed"
+            make_pod(restart="Never"), view(ended(code=3), sandboxes=LOST), {},
+            f"Failed: Error* not PodReadyToStartContainers {UNREADY}", id="failed",
+        ),
+        pytest.param(
+            make_pod(restart="Never"), view(ended(code=3)), {"reported_phase": "Running"},
+            f"Running: Error* not {UNREADY}", id="failed, but for its sandbox",
         ),
         pytest.param(
             make_pod(restart="OnFailure"), view(ended(code=3)), {}, f"Running: Error* not {UNREADY}", id="tried again"
@@ -69,17 +74,17 @@ UNREADY = "Ready ContainersReady"
         ),
         pytest.param(make_pod(**INIT), view(running(), ended("one")), {}, "Running: Completed running", id="init done"),
         pytest.param(
-            make_pod(restart="Never", **INIT), view(ended("one", code=1)), {},
-            f"Failed: Error* PodInitializing* not Initialized {UNREADY}", id="init failed",
+            make_pod(restart="Never", **INIT), view(ended("one", code=1), sandboxes=LOST), {},
+            f"Failed: Error* PodInitializing* not PodReadyToStartContainers Initialized {UNREADY}", id="init failed",
         ),
         pytest.param(
             make_pod(restart="Never", status={"phase": "Running"}, **SIDECAR), view(ended(), running("side")), {},
             f"Running: running Completed* not {UNREADY}", id="done, but for its sidecar",
         ),
         pytest.param(
-            make_pod(restart="Never", **SIDECAR), view(ended(), ended("side", code=143)),
+            make_pod(restart="Never", **SIDECAR), view(ended(), ended("side", code=143), sandboxes=LOST),
             {"crash_loops": {"side": CrashLoop(60.0, 60.0)}},
-            f"Succeeded: Error* Completed* not {UNREADY}", id="done, with its sidecar",
+            f"Succeeded: Error* Completed* not PodReadyToStartContainers {UNREADY}", id="done, with its sidecar",
         ),
         pytest.param(
             make_pod(status={"phase": "Failed"}), view(running()), {},
@@ -120,7 +125,7 @@ def test_a_readiness_gate_holds_the_pod_but_not_its_containers():
 
 def test_a_pod_that_the_kubelet_ends_has_failed_once_it_has_ended():
     def seen(*args, **status) -> tuple:
-        found = status_of(make_pod(status=status), view(*args), verdict=DEADLINE_EXCEEDED)
+        found = status_of(make_pod(status=status), view(*args, sandboxes=LOST), verdict=DEADLINE_EXCEEDED)
         return found["phase"], found["reason"]
 
     assert seen(running(), phase="Running") == ("Running", None)
@@ -153,8 +158,8 @@ def test_conditions_of_a_resize_are_there_while_they_hold():
 
 def test_a_pod_whose_containers_have_policies_of_their_own_ends_as_they_do():
     never = {"name": "c", "restartPolicy": "Never"}
-    assert status_of(make_pod(containers=[never]), view(ended(code=1)))["phase"] == "Failed"
-    assert status_of(make_pod(containers=[never]), view(ended()))["phase"] == "Succeeded"
+    assert status_of(make_pod(containers=[never]), view(ended(code=1), sandboxes=LOST))["phase"] == "Failed"
+    assert status_of(make_pod(containers=[never]), view(ended(), sandboxes=LOST))["phase"] == "Succeeded"
     again = {"name": "c", "restartPolicy": "Always"}
     assert status_of(make_pod(restart="Never", containers=[again]), view(ended()))["phase"] == "Running"
 
@@ -162,8 +167,8 @@ def test_a_pod_whose_containers_have_policies_of_their_own_ends_as_they_do():
 def test_a_disruption_is_told_once_the_pod_has_failed_for_it():
     verdict = PodRejection("Evicted", "The node was low on resource: memory.", is_disruption=True)
     told = [
-        "DisruptionTarget" in {one["type"] for one in status_of(make_pod(), view(seen), verdict=verdict)["conditions"]}
-        for seen in (running(), ended(code=137))
+        "DisruptionTarget" in {one["type"] for one in status_of(make_pod(), seen, verdict=verdict)["conditions"]}
+        for seen in (view(running()), view(ended(code=137), sandboxes=LOST))
     ]
     assert told == [False, True]
 

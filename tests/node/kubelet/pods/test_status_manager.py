@@ -2,19 +2,17 @@
 
 import asyncio
 import random
-from types import SimpleNamespace
-from typing import Any
 from unittest.mock import AsyncMock
 
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import PODS
+from minik8s.api.errors import service_unavailable
 from minik8s.client.client import Client
-from minik8s.node.kubelet.pods.status_manager import StatusManager, send_status
+from minik8s.node.kubelet.pods.status_manager import WAITING_MAX, StatusManager, send_status
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.node.kubelet.factories import make_pod, running, view
 from tests.node.kubelet.statuses import status_of
-from tests.waiting import until
 
 
 @scenario
@@ -51,67 +49,27 @@ async def test_after_a_restart_of_the_kubelet_only_a_changed_status_is_sent():
             assert requests.patch.call_count == len(change)
 
 
-def test_a_pod_that_starts_at_once_is_reported_once():
-    sent: list[str] = []
-
-    class Api:
-        async def patch(self, *given: Any, **_: Any) -> Any:
-            sent.append(given[2]["status"]["phase"])
-            return make_pod()
-
-    async def main() -> None:
-        reports = StatusManager(Api(), make_pod(), rng=random.Random(1))  # type: ignore[arg-type]
-        sending = asyncio.ensure_future(reports.run())
-        for containers in ((), (running(),)):
-            reports.show(status_of(make_pod(), view(*containers)))
-            await asyncio.sleep(0)
-            await asyncio.sleep(0)
-        await until(lambda: "Running" in sent)
-        sending.cancel()
-        await asyncio.wait([sending])
-
-    asyncio.run(main())
-    assert sent == ["Running"]
+def sent_phases(phases: list[str], failures: int = 0) -> list[str]:
+    """The phases that reach the API if all are reported at once, and the first `failures` requests fail."""
+    requests = AsyncMock()
+    requests.patch.side_effect = [service_unavailable("down")] * failures + [make_pod()] * len(phases)
+    reports = StatusManager(requests, make_pod(), rng=random.Random(1))
+    for phase in phases:
+        reports.show({"phase": phase, "podIPs": []})
+    reports.delete()
+    asyncio.run(reports.run())
+    assert requests.method_calls[-1][0] == "delete"
+    return [call.args[2]["status"]["phase"] for call in requests.patch.call_args_list[failures:]]
 
 
-def test_a_pod_that_starts_slowly_is_reported_meanwhile():
-    sent: list[str] = []
-
-    async def patch(*given: Any, **_: Any) -> Any:
-        sent.append(given[2]["status"]["phase"])
-        return make_pod()
-
-    async def main() -> None:
-        reports = StatusManager(SimpleNamespace(patch=patch), make_pod(), rng=random.Random(1))  # type: ignore[arg-type]
-        sending = asyncio.ensure_future(reports.run())
-        reports.show(status_of(make_pod(), view()))
-        await until(lambda: sent == ["Pending"])
-        sending.cancel()
-        await asyncio.wait([sending])
-
-    asyncio.run(main())
+def test_statuses_are_sent_in_their_order_before_the_deletion():
+    assert sent_phases(["Pending", "Running", "Running", "Failed"]) == ["Pending", "Running", "Failed"]
 
 
-def test_a_new_generation_is_reported_with_what_it_causes():
-    sent: list[tuple[str, int]] = []
+def test_after_an_outage_only_the_newest_status_is_sent():
+    assert sent_phases(["Pending", "Running", "Failed"], failures=1) == ["Failed"]
 
-    async def patch(*given: Any, **_: Any) -> Any:
-        status = given[2]["status"]
-        sent.append((status["phase"], status["observedGeneration"]))
-        return make_pod()
 
-    async def main() -> None:
-        reports = StatusManager(SimpleNamespace(patch=patch), make_pod(), rng=random.Random(1))  # type: ignore[arg-type]
-        sending = asyncio.ensure_future(reports.run())
-        status = status_of(make_pod(), view(running()))
-        for number, phase in ((1, "Running"), (2, "Running"), (2, "Failed")):
-            conditions = [each | {"observedGeneration": number} for each in status["conditions"]]
-            reports.show(status | {"phase": phase, "observedGeneration": number, "conditions": conditions})
-            for _ in range(5):
-                await asyncio.sleep(0)
-        await until(lambda: ("Failed", 2) in sent)
-        sending.cancel()
-        await asyncio.wait([sending])
-
-    asyncio.run(main())
-    assert sent == [("Running", 1), ("Failed", 2)]
+def test_the_oldest_statuses_are_dropped_if_too_many_wait():
+    phases = [str(number) for number in range(WAITING_MAX + 3)]
+    assert sent_phases(phases) == phases[3:]

@@ -82,11 +82,7 @@ class ClaimPreparation:
 
     async def prepare(self, pod: Pod) -> None:
         """Has drivers prepare the claims of a pod. Raises DraDriverError and StatusError."""
-        if any(resource_claims.claim_of(pod, each) is None for each in (pod.spec and pod.spec.resourceClaims) or ()):
-            raise DraDriverError(f'pod "{key_of(pod)}": ResourceClaim not created yet')
-        if not resource_claims.claim_keys(pod):
-            return
-        claims = [await self._read(pod, reference) for reference in resource_claims.claims_of(pod)]
+        claims = await reserved_claims(self._client, pod)
         # Check all before the first is prepared: a pod that cannot start must leave nothing to release.
         for claim in claims:
             for driver in _drivers_of(claim):
@@ -140,18 +136,6 @@ class ClaimPreparation:
             for uid in claim.pods
         }
 
-    async def _read(self, pod: Pod, reference: resource_claims.ClaimReference) -> ResourceClaim:
-        """Returns a claim that the pod may use."""
-        assert pod.metadata is not None
-        claim = await self._client.get(RESOURCECLAIMS, reference.claim, namespace=pod.metadata.namespace or "")
-        if reference.is_own and (why := resource_claims.ownership_error(pod, claim)):
-            raise DraDriverError(why)
-        if not resource_claims.is_reserved_for(pod, claim):
-            assert claim.metadata is not None
-            user, wanted = (f"{meta.name} ({meta.uid})" for meta in (pod.metadata, claim.metadata))
-            raise DraDriverError(f"pod {user} is not allowed to use ResourceClaim {wanted}")
-        return claim
-
     async def _prepare(self, pod: Pod, claim: ResourceClaim) -> None:
         assert pod.metadata is not None and pod.metadata.uid is not None and claim.metadata is not None
         meta, key = claim.metadata, key_of(claim)
@@ -201,6 +185,26 @@ class ClaimPreparation:
         new = self._file.with_suffix(".new")
         new.write_bytes(msgspec.json.encode(_State([*self._claims.values()])))
         new.replace(self._file)
+
+
+async def reserved_claims(client: Client, pod: Pod) -> list[ResourceClaim]:
+    """Returns the claims of a pod. Raises DraDriverError unless all are reserved for it, and StatusError."""
+    if any(resource_claims.claim_of(pod, each) is None for each in (pod.spec and pod.spec.resourceClaims) or ()):
+        raise DraDriverError(f'pod "{key_of(pod)}": ResourceClaim not created yet')
+    return [await _read(client, pod, reference) for reference in resource_claims.claims_of(pod)]
+
+
+async def _read(client: Client, pod: Pod, reference: resource_claims.ClaimReference) -> ResourceClaim:
+    """Returns a claim that the pod may use."""
+    assert pod.metadata is not None
+    claim = await client.get(RESOURCECLAIMS, reference.claim, namespace=pod.metadata.namespace or "")
+    if reference.is_own and (why := resource_claims.ownership_error(pod, claim)):
+        raise DraDriverError(why)
+    if not resource_claims.is_reserved_for(pod, claim):
+        assert claim.metadata is not None
+        user, wanted = (f"{meta.name} ({meta.uid})" for meta in (pod.metadata, claim.metadata))
+        raise DraDriverError(f"pod {user} is not allowed to use ResourceClaim {wanted}")
+    return claim
 
 
 def _resource_id(device: PreparedDevice) -> str:

@@ -9,6 +9,7 @@ from minik8s.node.kubelet.lifecycle.plan import Action, KillContainer, Plan, Sta
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 
 _SANDBOX = ""  # the key of the sandbox, where containers have their names
+_SANDBOX_FIRST_S, _SANDBOX_MAX_S = 0.5, 122.0  # its retries: as upstream's of volumes, which are the usual cause
 
 
 class ContainerAttempts:
@@ -17,6 +18,8 @@ class ContainerAttempts:
     def __init__(self, policy: CrashLoopPolicy, clock: Clock) -> None:
         self.crash_loops: dict[str, CrashLoop] = {}
         self.failures: dict[str, StartFailure] = {}
+        self.failed_hooks: dict[str, str] = {}
+        """By container id: the error of its postStart hook."""
         self.replaced: set[str] = set()
         """Ids of containers that were stopped to be replaced."""
         self.removed: dict[str, ContainerView] = {}
@@ -49,6 +52,7 @@ class ContainerAttempts:
 
     def remove(self, container_id: str, view: PodView) -> None:
         """Records that the runtime has removed a container."""
+        self.failed_hooks.pop(container_id, None)
         for container in view.containers:
             if (
                 container.id == container_id
@@ -72,4 +76,7 @@ class ContainerAttempts:
 
     def _restart(self, name: str, ended_at_s: float) -> None:
         loop = self.crash_loops.get(name)
-        self.crash_loops[name] = after_restart(loop, ended_at_s, self._clock.now_s(), self._policy)
+        policy = self._policy
+        if name == _SANDBOX:
+            policy = CrashLoopPolicy(min(policy.first_s, _SANDBOX_FIRST_S), min(policy.max_s, _SANDBOX_MAX_S))
+        self.crash_loops[name] = after_restart(loop, ended_at_s, self._clock.now_s(), policy)

@@ -97,6 +97,8 @@ class PodFacts(msgspec.Struct, frozen=True):
     now_s: float
     began_at_s: float = 0.0  # when this node accepted the pod
     verdict: PodRejection | None = None
+    reported_phase: str = ""  # of the last status, which the API may not have yet
+    pod_ips: Sequence[str] = ()  # of the last sandbox that was ready
     policy: CrashLoopPolicy = msgspec.field(default_factory=CrashLoopPolicy)
     crash_loops: Mapping[str, CrashLoop] = msgspec.field(default_factory=dict)  # by container name
     failures: Mapping[str, StartFailure] = msgspec.field(default_factory=dict)  # by container name; "" is the sandbox
@@ -105,6 +107,7 @@ class PodFacts(msgspec.Struct, frozen=True):
     started: Mapping[str, bool] = msgspec.field(default_factory=dict)
     # container id → whether its readiness probe succeeds; absent: has none
     ready: Mapping[str, bool] = msgspec.field(default_factory=dict)
+    failed_hooks: Mapping[str, str] = msgspec.field(default_factory=dict)  # container id → why its postStart failed
     replaced: Collection[str] = ()  # ids of containers that were stopped to be replaced
     removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)  # by name: see ContainerAttempts.removed
     having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # container id → resources it has

@@ -61,7 +61,7 @@ def definition(container: Container) -> str:
     return f"{crc32(msgspec.json.encode([container.name, container.image])):08x}"
 
 
-def settled_at_s(pod: Pod, view: PodView, now_s: float) -> float | None:
+def settled_at_s(pod: Pod, view: PodView, now_s: float, settling_s: float = SETTLED_S) -> float | None:
     """Returns when it is certain enough that the pod's programs do not exit at once; None if it is now.
 
     Clients attach to pods that are ready. A short command has exited by then, so it is better never reported as ready.
@@ -69,12 +69,12 @@ def settled_at_s(pod: Pod, view: PodView, now_s: float) -> float | None:
     """
     assert pod.spec is not None
     young = [
-        running.started_at_s + SETTLED_S
+        running.started_at_s + settling_s
         for container in pod.spec.containers
         if restart_policy(pod, container) != ALWAYS
         and (running := view.latest(container.name))
         and running.state == "running"
-        and 0 <= now_s - running.started_at_s < SETTLED_S
+        and 0 <= now_s - running.started_at_s < settling_s
     ]
     return max(young, default=None)
 

@@ -49,7 +49,8 @@ class Heartbeat:
     """Registers one node, and keeps its status and its Lease up to date.
 
     `node` returns the Node as the informer has it, `on_ready` is called when the node becomes ready, and `pressures`
-    returns the pressure conditions that are true. `is_simulated`: only images and the Node can change the status.
+    returns the pressure conditions that are true. A ready node is checked every `check_s`, and soon after
+    its Node has changed.
     """
 
     def __init__(
@@ -65,11 +66,11 @@ class Heartbeat:
         rng: random.Random,
         plugins: DevicePlugins | None = None,
         lease_duration_s: int = LEASE_DURATION_S,
-        is_simulated: bool = False,
+        check_s: float = CHECK_S,
     ) -> None:
         self._lease_duration_s = lease_duration_s
         self._renew_s = RENEW_S * lease_duration_s / LEASE_DURATION_S
-        self._is_simulated = is_simulated
+        self._check_s = check_s
         self._plugins = plugins
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
         self.runtime_version = "unknown://unknown"
@@ -176,7 +177,7 @@ class Heartbeat:
 
     async def _next_check(self) -> None:
         """Waits until the status of a ready node may have changed."""
-        for _ in range(round(IMAGES_S / CHECK_S) if self._is_simulated else 1):
+        for _ in range(max(1, round(self._check_s / CHECK_S))):
             await cluster_timers.sleep(CHECK_S)
             if self._node_changed.is_set():
                 return

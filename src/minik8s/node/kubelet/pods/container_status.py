@@ -124,7 +124,7 @@ def _state(
         return {"terminated": end}, None
     failure = facts.failures.get(container.name)
     loop = facts.crash_loops.get(container.name)
-    if pod_actions.retry_at_s(container.name, latest, facts) > facts.now_s and (loop or failure):
+    if pod_actions.retry_at_s(container.name, latest, facts) > latest.finished_at_s and (loop or failure):
         delay_s = loop.delay_s if loop else facts.policy.first_s
         name = f"{container.name} pod={pod.metadata.name}_{pod.metadata.namespace}" if pod.metadata else container.name
         delay = duration_text(round(delay_s * 1e9))
@@ -135,6 +135,8 @@ def _state(
         if failure and failure.at_s > latest.finished_at_s:
             crashing = _failed(container, failure, facts)
         return {"waiting": crashing}, end
+    if message := facts.failed_hooks.get(latest.id):
+        return {"waiting": {"reason": "PostStartHookError", "message": message}}, end
     return {"terminated": end}, None
 
 

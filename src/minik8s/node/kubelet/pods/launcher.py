@@ -20,6 +20,7 @@ from minik8s.api.core_v1 import (
     SECRETS,
     ConfigMap,
     Container,
+    PersistentVolume,
     Pod,
     Secret,
     Service,
@@ -40,12 +41,11 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.pods import cri_configs, termination_message
 from minik8s.node.kubelet.pods.cgroups import PodCgroups
 from minik8s.node.kubelet.pods.hosts_files import HostsFiles
-from minik8s.node.kubelet.pods.simulated_pods import starts_without_missing, what_ignores_missing
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import HandlerView, PodView, RuntimeView
 from minik8s.node.kubelet.spec import dns, env, hosts, security
 from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
-from minik8s.node.kubelet.spec.pod_containers import all_containers, ephemeral_containers, field_path, reference
+from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers, field_path, reference
 from minik8s.node.kubelet.spec.references import ObjectReference
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
@@ -81,11 +81,10 @@ class Launcher(msgspec.Struct, frozen=True):
     has_memory_volumes: bool = False  # keep Secrets and emptyDirs of medium Memory in tmpfs instead of on disk
     local_volumes: Path | None = None  # directory of volumes from the cluster's own provisioner
     storage_network: Path | None = None  # the namespace from which storage servers are reached; None: this one
-    drivers: DriverVolumes | None = None  # None: pods run no programs, and need no volumes
+    drivers: DriverVolumes | None = None  # None: the node has no CSI drivers
     devices: ClaimPreparation | None = None  # None: claims need no preparation
     plugins: DevicePlugins | None = None  # None: the node has no device plugins
     runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
-    runs_programs: bool = True  # otherwise containers get only the files and variables that may prevent their start
 
     def home(self, uid: str) -> Path:
         """Returns the directory of a pod's volumes."""
@@ -117,8 +116,6 @@ class Launcher(msgspec.Struct, frozen=True):
         """Sets up the pod's volumes, or updates those that are made of API objects. Raises LaunchError."""
         pod = with_used_volumes(pod)
         assert pod.metadata is not None and pod.spec is not None
-        if not self.runs_programs and all(volume.emptyDir for volume in pod.spec.volumes or ()):
-            return
         objects = await self.read(pod, volumes.referenced_objects(pod))
         tokens = await self._tokens(pod)
         behind = await self._claimed(pod)
@@ -132,8 +129,7 @@ class Launcher(msgspec.Struct, frozen=True):
                 volumes.set_up, home, pod, objects, tokens, addresses, persistent, memory, self.storage_network
             )
         except volumes.VolumeError as error:
-            self.events.event(reference(pod), WARNING, "FailedMount", str(error))
-            raise LaunchError("ContainerCreating", str(error)) from error
+            raise self._not_mounted(pod, error) from error
 
     async def set_up_cgroup(self, pod: Pod, limits: LinuxContainerResources | None = None) -> None:
         """Creates the pod's cgroup, or changes its limits; by default to those of the pod. Raises LaunchError."""
@@ -152,9 +148,12 @@ class Launcher(msgspec.Struct, frozen=True):
         self._check_users(pod)
         await self.set_up_cgroup(pod)
         await self.set_up_volumes(pod)
-        await self._prepare_devices(pod)
-        if starts_without_missing(pod):
-            await self._report_missing(pod)
+        try:
+            await self._prepare_devices(pod)
+        except (DraDriverError, StatusError, OSError) as error:
+            message = f"Failed to prepare dynamic resources: prepare dynamic resources: {error}"
+            self.events.event(reference(pod), WARNING, "FailedPrepareDynamicResources", message)
+            raise LaunchError("ContainerCreating", message) from error
         handler = await self._handler(pod)
         config, warned = await self._sandbox_config(pod, attempt)
         for warning in warned:
@@ -173,15 +172,9 @@ class Launcher(msgspec.Struct, frozen=True):
             raise LaunchError("ContainerCreating", message)
 
     async def _prepare_devices(self, pod: Pod) -> None:
-        """Has drivers prepare the devices of the pod's ResourceClaims. Raises LaunchError."""
-        if self.devices is None:
-            return
-        try:
+        """Has drivers prepare the devices of the pod's ResourceClaims. Raises DraDriverError, StatusError, OSError."""
+        if self.devices:
             await self.devices.prepare(pod)
-        except (DraDriverError, StatusError, OSError) as error:
-            message = f"Failed to prepare dynamic resources: prepare dynamic resources: {error}"
-            self.events.event(reference(pod), WARNING, "FailedPrepareDynamicResources", message)
-            raise LaunchError("ContainerCreating", message) from error
 
     async def start_container(
         self,
@@ -210,10 +203,7 @@ class Launcher(msgspec.Struct, frozen=True):
                 security.check_user(pod, container, *await self.cri.image_user(image, command))
             variables = await self._variables(pod, container, pod_ips)
             mounts, devices = await self._mounts(pod, container, variables, images)
-            if self.runs_programs:
-                home = self.home(pod.metadata.uid or "")
-                mounts += await self.hosts.mounts(pod, container, pod_ips)
-                mounts += await asyncio.to_thread(termination_message.mounts, home, container, attempt)
+            mounts += await self._own_mounts(pod, container, attempt, pod_ips)
         except (ConfigError, volumes.VolumeError, OSError) as error:
             self.events.event(reference(pod), WARNING, "Failed", f"Error: {error}", field_path=path)
             raise LaunchError("CreateContainerConfigError", str(error)) from error
@@ -263,15 +253,13 @@ class Launcher(msgspec.Struct, frozen=True):
     async def _variables(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
         """Returns a container's environment. Raises LaunchError, ConfigError and VolumeError."""
         assert pod.metadata is not None
-        if not (self.runs_programs or container.env or container.envFrom):
-            return {}
         home = self.home(pod.metadata.uid or "")
         has_files = any(each.valueFrom and each.valueFrom.fileKeyRef for each in container.env or ())
         return env.environment(
             pod,
             container,
             objects=await self.read(pod, env.references(container)),
-            services=self.services() if self.runs_programs else (),
+            services=self.services(),
             addresses=self._addresses(pod_ips),
             files=await asyncio.to_thread(volumes.env_files, home, pod, container) if has_files else {},
         )
@@ -281,8 +269,6 @@ class Launcher(msgspec.Struct, frozen=True):
     ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
         """Returns a container's mounts and devices in its volumes. Raises LaunchError, VolumeError and OSError."""
         assert pod.metadata is not None
-        if not self.runs_programs and not volumes.can_fail(container):
-            return [], []
         home = self.home(pod.metadata.uid or "")
         recursive = await self._has_recursive_readonly(pod, container)
         mounts = await asyncio.to_thread(
@@ -291,12 +277,16 @@ class Launcher(msgspec.Struct, frozen=True):
         devices = await asyncio.to_thread(volumes.devices, home, pod, container) if container.volumeDevices else []
         return mounts, devices
 
+    async def _own_mounts(
+        self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
+    ) -> list[volumes.DirectoryMount]:
+        """Returns the mounts of a container's hosts file and termination message. Raises OSError."""
+        assert pod.metadata is not None
+        home, mounts = self.home(pod.metadata.uid or ""), await self.hosts.mounts(pod, container, pod_ips)
+        return [*mounts, *await asyncio.to_thread(termination_message.mounts, home, container, attempt)]
+
     async def with_messages(self, pod: Pod, view: PodView) -> PodView:
         """Returns the runtime's view of a pod, with the termination messages of its containers."""
-        if not self.runs_programs and not any(
-            each.terminationMessagePolicy == "FallbackToLogsOnError" for each in all_containers(pod)
-        ):
-            return view
         return await asyncio.to_thread(termination_message.with_messages, self.home(view.uid), pod, view)
 
     async def release_volumes(self, uid: str) -> None:
@@ -322,8 +312,6 @@ class Launcher(msgspec.Struct, frozen=True):
         if self.cgroups:
             await asyncio.to_thread(self.cgroups.remove, pod)
         home, logs = self.home(pod.metadata.uid or ""), cri_configs.log_directory(self.logs, pod)
-        if not (self.runs_programs or home.exists() or logs.exists()):
-            return
         await asyncio.to_thread(shutil.rmtree, logs, ignore_errors=True)
         try:
             # Unmounts tmpfs volumes, and what containers have mounted in theirs with mount propagation.
@@ -344,8 +332,7 @@ class Launcher(msgspec.Struct, frozen=True):
             self.events.event(reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {error}")
             raise LaunchError("ContainerCreating", str(error)) from error
         dns_config, warned = dns.dns_config(pod, cluster, host)
-        logs = self.logs if self.runs_programs else None  # Creating and deleting files would be most of the work.
-        config = cri_configs.sandbox_config(pod, attempt, logs, hostname=hostname, dns_config=dns_config)
+        config = cri_configs.sandbox_config(pod, attempt, self._new_logs, hostname=hostname, dns_config=dns_config)
         if self.cgroups:
             config.linux.cgroup_parent = self.cgroups.parent(pod)
         return config, warned
@@ -365,8 +352,12 @@ class Launcher(msgspec.Struct, frozen=True):
 
     @property
     def _puller(self) -> ImagePuller:
-        records = PullRecords(self.root / "images") if self.runs_programs else None
-        return ImagePuller(self.cri, self.events, records, self.read)
+        return ImagePuller(self.cri, self.events, PullRecords(self.root / "images"), self.read)
+
+    @property
+    def _new_logs(self) -> Path | None:
+        """The directory in which the runtime writes logs; None: it writes none."""
+        return self.logs
 
     async def _image_volumes(self, pod: Pod, container: Container, sandbox: PodSandboxConfig) -> dict[str, str]:
         """Returns the images that the container mounts as volumes, by the volume's name. Raises LaunchError."""
@@ -403,13 +394,6 @@ class Launcher(msgspec.Struct, frozen=True):
                     message = f"cannot read {named}: {error.message}"
                     raise LaunchError("CreateContainerConfigError", message, is_passing=True) from error
         return objects
-
-    async def _report_missing(self, pod: Pod) -> None:
-        """Emits an event that lists the missing objects that a pod starts without. Raises LaunchError."""
-        references = volumes.referenced_objects(with_used_volumes(pod)).union(*map(env.references, all_containers(pod)))
-        if missing := sorted(map(str, references - (await self.read(pod, references)).keys())):
-            message = f"starting without {', '.join(missing)}, because of {what_ignores_missing(pod)}"
-            self.events.event(reference(pod), WARNING, "MissingIgnored", message)
 
     async def _tokens(self, pod: Pod) -> dict[tuple[str, str], str]:
         """Returns the tokens for the pod's volumes, by volume and path. Raises LaunchError."""
@@ -463,10 +447,7 @@ class Launcher(msgspec.Struct, frozen=True):
                 volume = await self.client.get(PERSISTENTVOLUMES, claim.spec.volumeName or "")
                 claim_volumes.check(claim, volume)
                 claim_volumes.check_mode(pod, name, volume)
-                volume = claim_volumes.in_current_directory(volume, self.local_volumes)
-                if not self.drivers:
-                    volume = claim_volumes.simulated_volume(volume, self.home(pod.metadata.uid or ""))
-                claimed[name] = ClaimWithVolume(claim, volume)
+                claimed[name] = ClaimWithVolume(claim, self._on_this_node(pod, volume))
             except (ConfigError, StatusError) as error:
                 is_passing = isinstance(error, StatusError) and error.code >= 500
                 message = f'MountVolume.SetUp failed for volume "{name}": error processing PVC '
@@ -476,11 +457,19 @@ class Launcher(msgspec.Struct, frozen=True):
                 raise LaunchError("ContainerCreating", message, is_passing=is_passing) from error
         return claimed
 
+    def _on_this_node(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
+        """Returns a volume with the source that this node mounts."""
+        return claim_volumes.in_current_directory(volume, self.local_volumes)
+
     def _has_volume(self, pod: Pod, name: str) -> bool:
         """Returns whether the volume of a claim was mounted before."""
         assert pod.metadata is not None and pod.spec is not None
         volume = next(each for each in pod.spec.volumes or () if each.name == name)
         return volumes.host_path(self.home(pod.metadata.uid or ""), volume).is_symlink()
+
+    def _not_mounted(self, pod: Pod, error: volumes.VolumeError) -> LaunchError:
+        self.events.event(reference(pod), WARNING, "FailedMount", str(error))
+        return LaunchError("ContainerCreating", str(error))
 
     def _failed(self, pod: Pod, event: str, reason: str, error: CriError, path: str = "") -> LaunchError:
         is_passing = error.code == "UNAVAILABLE"

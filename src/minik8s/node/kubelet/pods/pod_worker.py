@@ -36,12 +36,13 @@ from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED, PodReje
 from minik8s.node.kubelet.lifecycle.resizing import DeferredResize
 from minik8s.node.kubelet.logs import log_rotation
 from minik8s.node.kubelet.pods.launcher import Launcher
+from minik8s.node.kubelet.pods.report_policy import ReportPolicy
 from minik8s.node.kubelet.pods.resizer import PodResizer
 from minik8s.node.kubelet.pods.status import is_unchanged
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.pods.status_updater import StatusUpdater
 from minik8s.node.kubelet.pods.termination import PodTermination
-from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget, HookError
+from minik8s.node.kubelet.probes.handlers import Handlers, HandlerTarget, HookError, hook_failure
 from minik8s.node.kubelet.probes.prober import Prober
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.cri import CriError
@@ -64,6 +65,7 @@ class PodWorker:
         launcher: Launcher,
         handlers: Handlers,
         policy: CrashLoopPolicy,
+        reports: ReportPolicy,
         clock: Clock,
         runtime_name: Callable[[], str],
         network_is_ready: Callable[[], bool],
@@ -78,6 +80,7 @@ class PodWorker:
         self._cri = launcher.cri
         self._handlers = handlers
         self._policy = policy
+        self._reports = reports
         self._clock = clock
         self._network_is_ready = network_is_ready
         self._admit = admit
@@ -116,6 +119,8 @@ class PodWorker:
             event=self._event,
         )
         self._seen_at_s = 0.0  # the time of the newest view of the runtime, by its clock; 0: not known
+        self._last_ips: tuple[str, ...] = ()  # of the last sandbox that was ready
+        self._has_killed = False  # whether containers were stopped for good since the last decision
         self._is_done = False
 
     def update(self, pod: Pod | None) -> None:
@@ -170,7 +175,7 @@ class PodWorker:
 
         `at_s` is its time by the clock of the runtime: changes that the worker has just seen do not wake it.
         """
-        if not 0 <= self._seen_at_s - at_s < SEEN_S:
+        if not 0 < self._seen_at_s - at_s < SEEN_S:
             self._wake.set()
 
     async def run(self) -> None:
@@ -206,22 +211,7 @@ class PodWorker:
                     self._event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
                     self._verdict = DEADLINE_EXCEEDED
                     continue
-                settled_at_s = None
-                if self.pod and plan.stage is Stage.RUNNING:
-                    settled_at_s = restarts.settled_at_s(self.pod, view, facts.now_s)
-                # As upstream, the end of a deleted pod's containers is reported together with that of its sandbox.
-                is_stopping = plan.stage is Stage.STOPPING and isinstance(next(iter(plan.actions), None), StopSandbox)
-                is_settled = settled_at_s is None and not (self._attempts.is_replacing(plan) or is_stopping)
-                if self.pod and is_settled and not self._starts_at_once(plan, view):
-                    self._status.report(
-                        self.pod,
-                        view,
-                        facts,
-                        failures=self._attempts.failures,
-                        pod_text=self._pod_text,
-                        is_final=plan.is_finished,
-                        group=group,
-                    )
+                settled_at_s = self._report(self.pod, view, plan, facts, group) if self.pod else None
                 if plan.stage in (Stage.STOPPING, Stage.ENDED) and not plan.actions:
                     # As upstream, a pod exists until its volumes are unmounted.
                     await self._launcher.release_volumes(self.uid)
@@ -244,16 +234,26 @@ class PodWorker:
             is_over = plan.stage in (Stage.STOPPING, Stage.ENDED)
             await self._wait(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
 
-    def _starts_at_once(self, plan: Plan, view: PodView) -> bool:
-        """Whether a simulated pod is about to start its first container, so that a status now would never be sent."""
-        if self._launcher.runs_programs or view.containers or self._attempts.failures or not self._can_have_network():
-            return False
-        return isinstance(next(iter(plan.actions), None), RunSandbox | StartContainer)
+    def _report(self, pod: Pod, view: PodView, plan: Plan, facts: PodFacts, group: asyncio.TaskGroup) -> float | None:
+        """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
+        self._status.begin(pod, group)
+        is_replacing, has_killed, self._has_killed = self._attempts.is_replacing(plan), self._has_killed, False
+        if plan.stage is Stage.RUNNING and (
+            settled_at_s := restarts.settled_at_s(pod, view, facts.now_s, self._reports.settling_s)
+        ):
+            return settled_at_s
+        is_blocked = plan.stage is Stage.STARTING and not self._can_have_network()
+        if is_blocked or not (is_replacing or self._reports.omits(pod, view, plan, facts, has_killed=has_killed)):
+            failures = self._attempts.failures
+            self._status.report(pod, view, facts, failures=failures, pod_text=self._pod_text, is_final=plan.is_finished)
+        return None
 
     async def _look(self) -> PodView:
         """Returns the runtime's view of the pod. Raises CriError."""
         view = await self._cri.pod(self.uid)
         self._seen_at_s = view.at_s
+        if view.ready_sandbox:
+            self._last_ips = self._pod_ips(view)
         if self.pod is None or all(container.state != "exited" for container in view.containers):
             return view
         return await self._launcher.with_messages(self.pod, view)
@@ -289,6 +289,7 @@ class PodWorker:
             is_last = plan.stage in (Stage.STOPPING, Stage.ENDED)
             self._attempts.kill(kills)
             await self._ending.kill(kills, self._pod_ip(view), is_last=is_last)
+            self._has_killed = is_last
         for action in plan.actions:
             pod = self.pod
             try:
@@ -358,6 +359,7 @@ class PodWorker:
                 # The reason is left out: responses of servers may contain secrets.
                 self._event(WARNING, "FailedPostStartHook", "PostStartHook failed", container.name)
                 self._health.unhealthy[container_id] = FAILED_HOOK
+                self._attempts.failed_hooks[container_id] = hook_failure(hook, container.name, self._pod_text, error)
                 log.info("hook failed", pod=self._name, container=container.name, error=str(error))
 
     async def _while_wanted(self, work: Coroutine[None, None, None]) -> None:
@@ -415,12 +417,14 @@ class PodWorker:
             now_s=self._clock.now_s(),
             began_at_s=started_at.timestamp() if started_at else self._met_at_s,
             verdict=self._verdict,
+            pod_ips=self._last_ips,
             policy=self._policy,
             crash_loops=dict(self._attempts.crash_loops),
             failures=dict(self._attempts.failures),
             unhealthy=self._health.unhealthy,
             started=dict(self._health.started),
             ready=dict(self._health.ready),
+            failed_hooks=dict(self._attempts.failed_hooks),
             replaced=frozenset(self._attempts.replaced),
             removed=dict(self._attempts.removed),
             having=self._resizer.having,

@@ -1,4 +1,4 @@
-"""Records the events of a simulated node: only those about problems, as nothing is pulled, started or stopped."""
+"""Records the events of simulated nodes with the short lifecycle: only those about problems."""
 
 from typing import Any
 

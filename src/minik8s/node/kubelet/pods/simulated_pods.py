@@ -1,16 +1,29 @@
-"""Changes pods for the engine `fake`, which runs no programs: removes probes, hooks and driver volumes. Pure.
+"""Changes pods for the engine `fake`, which runs no programs: replaces probes, hooks and driver volumes. Pure.
 
-Containers count as healthy without checks. Annotations set how long after its start each container becomes ready, and
+Probes succeed at their first check. Annotations set how long after its start each container becomes ready, and
 that the pod starts without ConfigMaps and Secrets that a program would have created, as Jobs of Helm charts do.
 """
 
 import re
+from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import PODS, Container, EmptyDirVolumeSource, Pod, PodSpec, Probe, Volume
+from minik8s.api.core_v1 import (
+    PODS,
+    Container,
+    EmptyDirVolumeSource,
+    ExecAction,
+    Lifecycle,
+    LifecycleHandler,
+    Pod,
+    PodSpec,
+    Probe,
+    Volume,
+)
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta
 
@@ -18,8 +31,8 @@ READY_AFTER = "fake.minik8s.io/ready-after-seconds"  # the runtime rejects value
 MISSING = "fake.minik8s.io/missing"
 MISSING_BY_SETTING = "ignore, by a setting of the nodes"
 COMPLETION = "fake.minik8s.io/completion"
+POST_START_ERROR = "fake.minik8s.io/post-start-error"  # the runtime lets the command of the hook fail
 DAY_S = 86400
-_SHARED_PARTS_MAX = 4096
 ROOT_CA = "kube-root-ca.crt"
 """The ConfigMap that a controller creates in every namespace."""
 _OWN_KINDS = frozenset(
@@ -35,37 +48,20 @@ class _UnmanagedMetadata(ObjectMeta):
 
 
 class _UnmanagedPod(Pod):
-    """A pod without managedFields, which shares the parts that pods of one template have in common."""
+    """A pod without managedFields, which a kubelet does not read."""
 
     metadata: _UnmanagedMetadata | None = None
-
-    def __post_init__(self) -> None:
-        super().__post_init__()
-        _share(self.metadata, "labels", "ownerReferences")
-        _share(self.spec, "tolerations")
-        _share(self.status, "conditions")
-        for volume in (self.spec and self.spec.volumes) or ():
-            _share(volume, "projected")
-
-
-_shared_parts: dict[tuple[str, bytes], Any] = {}
-
-
-def _share(owner: Any, *fields: str) -> None:
-    """Replaces the values of these fields by equal ones that other pods have."""
-    if len(_shared_parts) > _SHARED_PARTS_MAX:
-        _shared_parts.clear()
-    for name in fields:
-        if value := getattr(owner, name, None):
-            setattr(owner, name, _shared_parts.setdefault((name, msgspec.json.encode(value)), value))
 
 
 SIMULATED_PODS: Kind[Any] = PODS.read_as(_UnmanagedPod)
 """The pods that the kubelet of a simulated node watches."""
 
 
-def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "") -> Pod:
-    """Returns the pod without everything that needs a running program. Its annotations override the settings."""
+def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short: bool = False) -> Pod:
+    """Returns the pod without everything that needs a running program. Its annotations override the settings.
+
+    `is_short`: also without the steps that only take time and requests: probes, pulls and tokens.
+    """
     assert pod.metadata is not None and pod.spec is not None
     annotations = ({MISSING: MISSING_BY_SETTING} if missing == "ignore" else {}) | (pod.metadata.annotations or {})
     if completion == "never" and all(owner.kind != "Job" for owner in pod.metadata.ownerReferences or ()):
@@ -73,41 +69,57 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "") -> Pod:
     if COMPLETION in annotations:  # It does not apply to init containers: the containers wait for them to complete.
         annotations = {f"{init.name}.{COMPLETION}": "at-once" for init in pod.spec.initContainers or ()} | annotations
     pod = replace(pod, metadata=replace(pod.metadata, annotations=annotations))
-
-    def still(container: Container) -> Container:
-        delay = annotations.get(f"{container.name}.{READY_AFTER}", annotations.get(READY_AFTER, ""))
-        # A probe without a handler succeeds, after its initial delay.
-        is_delayed = re.fullmatch("[0-9]{1,9}", delay)
-        readiness = Probe(initialDelaySeconds=int(delay), periodSeconds=DAY_S) if is_delayed else None
-        return replace(
-            container,
-            startupProbe=None,
-            livenessProbe=None,
-            readinessProbe=readiness,
-            lifecycle=None,
-            # The runtime has nothing to pull, so an image is as good as new.
-            imagePullPolicy="IfNotPresent" if container.imagePullPolicy == "Always" else container.imagePullPolicy,
-        )
-
+    simulate = partial(_simulated_container, annotations=annotations, is_short=is_short)
     spec = replace(
         pod.spec,
         volumes=[_without_driver(each) for each in pod.spec.volumes or ()],
         dnsPolicy="Default",  # No program resolves names.
-        containers=[still(each) for each in pod.spec.containers],
-        initContainers=[still(each) for each in pod.spec.initContainers or ()],
+        containers=[simulate(each) for each in pod.spec.containers],
+        initContainers=[simulate(each) for each in pod.spec.initContainers or ()],
     )
-    return replace(pod, spec=_lenient(spec) if starts_without_missing(pod) else spec)
+    pod = replace(pod, spec=_lenient(spec) if starts_without_missing(pod) else spec)
+    return without_automatic_volumes(pod) if is_short else pod
+
+
+def _simulated_container(container: Container, annotations: Mapping[str, str], *, is_short: bool) -> Container:
+    def annotation(name: str) -> str:
+        return annotations.get(f"{container.name}.{name}", annotations.get(name, ""))
+
+    # A probe without a handler succeeds, after its initial delay.
+    at_once = None if is_short else Probe(periodSeconds=DAY_S)
+    readiness = container.readinessProbe and at_once
+    if re.fullmatch("[0-9]{1,9}", delay := annotation(READY_AFTER)):
+        readiness = Probe(initialDelaySeconds=int(delay), periodSeconds=DAY_S)
+    hook = LifecycleHandler(exec=ExecAction(command=["post-start"])) if annotation(POST_START_ERROR) else None
+    policy = container.imagePullPolicy
+    return replace(
+        container,
+        startupProbe=container.startupProbe and at_once,
+        livenessProbe=None,
+        readinessProbe=readiness,
+        lifecycle=hook and Lifecycle(postStart=hook),
+        imagePullPolicy="IfNotPresent" if is_short and policy == "Always" else policy,
+    )
 
 
 def _without_driver(volume: Volume) -> Volume:
-    """Returns an emptyDir in place of a volume that a driver, another machine or every cluster provides."""
+    """Returns an emptyDir in place of a volume that a driver or another machine provides."""
     kinds = (name for name in volume.__struct_fields__ if name != "name" and getattr(volume, name) is not None)
-    if _OWN_KINDS.issuperset(kinds) and not _is_automatic(volume):
-        return volume
+    return volume if _OWN_KINDS.issuperset(kinds) else _empty(volume)
+
+
+def without_automatic_volumes(pod: Pod) -> Pod:
+    """Returns the pod with an emptyDir in place of each volume that `is_automatic`."""
+    assert pod.spec is not None
+    volumes = [_empty(volume) if is_automatic(volume) else volume for volume in pod.spec.volumes or ()]
+    return replace(pod, spec=replace(pod.spec, volumes=volumes))
+
+
+def _empty(volume: Volume) -> Volume:
     return Volume(name=volume.name, emptyDir=EmptyDirVolumeSource())
 
 
-def _is_automatic(volume: Volume) -> bool:
+def is_automatic(volume: Volume) -> bool:
     """Returns whether a volume has only what the API server adds to pods: a token, the cluster's CA, the namespace."""
     sources = (volume.projected and volume.projected.sources) or ()
     return any(source.serviceAccountToken for source in sources) and all(

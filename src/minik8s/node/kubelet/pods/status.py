@@ -38,7 +38,7 @@ def pod_status(
         container_status(pod, init, view, facts, runtime_name, waiting="PodInitializing", is_init=True)
         for init in pod.spec.initContainers or ()
     ]
-    waiting = "ContainerCreating" if initialized else "PodInitializing"
+    waiting = "PodInitializing" if pod.spec.initContainers else "ContainerCreating"
     containers = [
         container_status(pod, container, view, facts, runtime_name, waiting=waiting)
         for container in pod.spec.containers
@@ -50,14 +50,13 @@ def pod_status(
     if facts.verdict and not view.containers:
         # As upstream: kubectl then shows the reason instead of waiting containers.
         inits, containers, ephemeral = [], [], []
-    phase = _phase(pod, view, facts, containers, initialized=initialized, is_final=is_final)
+    due_phase = _phase(pod, view, facts, inits, containers, initialized=initialized, is_final=is_final)
+    phase = _shown_phase(pod, view, facts, due_phase, is_final=is_final)
     if phase in pod_actions.FINAL_PHASES:
         inits = _without_waiting(inits, _begun(inits))
         containers = _without_waiting(containers, len(containers) if initialized else 0)
-    sandbox = view.ready_sandbox
-    pod_ips = list(sandbox.ips or node_ips) if sandbox else []
-    if not pod_ips and phase in pod_actions.FINAL_PHASES and pod.status:
-        pod_ips = [ip for ip in [each.ip for each in pod.status.podIPs or ()] or [pod.status.podIP] if ip]
+    pod_ips = _pod_ips(pod, view, facts, node_ips)
+    conditions = _conditions(pod, view, facts, due_phase, inits, containers, initialized=initialized)
     reason, message = _reason(pod, facts, phase)
     return {
         "observedGeneration": pod.metadata.generation or 0,
@@ -69,7 +68,7 @@ def pod_status(
         "hostIPs": [{"ip": ip} for ip in node_ips],
         "podIP": pod_ips[0] if pod_ips else None,
         "podIPs": [{"ip": ip} for ip in pod_ips] or None,
-        "conditions": _conditions(pod, view, facts, phase, inits, containers, initialized=initialized),
+        "conditions": conditions + _end_conditions(pod, facts, phase),
         "initContainerStatuses": inits or None,
         "containerStatuses": containers,
         "ephemeralContainerStatuses": ephemeral or None,
@@ -116,17 +115,46 @@ def _reason(pod: Pod, facts: PodFacts, phase: str) -> tuple[str | None, str | No
     return (facts.verdict.reason, facts.verdict.message) if facts.verdict and phase == "Failed" else (None, None)
 
 
+def _pod_ips(pod: Pod, view: PodView, facts: PodFacts, node_ips: Sequence[str]) -> Sequence[str]:
+    """Returns the pod's addresses. As upstream, they appear with its first container, and stay when it ends."""
+    assert pod.spec is not None
+    status = pod.status
+    shown = [ip for ip in [each.ip for each in status.podIPs or ()] or [status.podIP] if ip] if status else []
+    if pod.spec.hostNetwork and not facts.verdict:
+        return node_ips
+    if sandbox := view.ready_sandbox:
+        return (sandbox.ips or node_ips) if view.containers or facts.failures or facts.removed or shown else ()
+    is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_ended(pod, view, facts)
+    return (facts.pod_ips or shown) if is_over else ()
+
+
+def _shown_phase(pod: Pod, view: PodView, facts: PodFacts, due_phase: str, *, is_final: bool) -> str:
+    """Returns the phase to report. As upstream, it is final only when the containers and the sandbox have stopped.
+
+    The conditions do not wait for that.
+    """
+    former = (pod.status and pod.status.phase) or "Pending"
+    if due_phase not in pod_actions.FINAL_PHASES:
+        return "Failed" if is_final else due_phase
+    if former not in pod_actions.FINAL_PHASES and (view.running() or view.ready_sandbox):
+        return facts.reported_phase or former
+    return due_phase
+
+
 def _phase(
-    pod: Pod, view: PodView, facts: PodFacts, containers: list[Document], *, initialized: bool, is_final: bool
+    pod: Pod,
+    view: PodView,
+    facts: PodFacts,
+    inits: list[Document],
+    containers: list[Document],
+    *,
+    initialized: bool,
+    is_final: bool,
 ) -> str:
     """Returns the phase, as upstream's getPhase. Succeeded and Failed are final."""
     assert pod.spec is not None
-    former = (pod.status and pod.status.phase) or "Pending"
-    if former in pod_actions.FINAL_PHASES:
-        return former
-    if view.running() and pod_actions.has_ended(pod, view, facts):
-        # Sidecars, or containers that the kubelet is stopping: a phase is final only when everything has stopped.
-        return former
+    if pod.status and pod.status.phase in pod_actions.FINAL_PHASES:
+        return pod.status.phase
     if facts.verdict:
         return "Failed"
     if not is_final and pod_actions.restarts_all_containers(pod, view, facts):
@@ -134,15 +162,13 @@ def _phase(
     if pod_actions.init_failure(pod, view):
         return "Failed"
     ended = [_ended(status) for status in containers]
-    if is_final:
-        return "Succeeded" if all(end and end["exitCode"] == 0 for end in ended) else "Failed"
     never_ran = ["waiting" in status["state"] and not end for status, end in zip(containers, ended, strict=True)]
-    if not initialized or any(never_ran):
+    if any(never_ran) or not (initialized or is_final):
         return "Pending"
-    if any("running" in status["state"] for status in containers):
+    if any("running" in status["state"] for status in (*inits, *containers)):
         return "Running"
     latest = [view.latest(container.name) for container in pod.spec.containers]
-    if any(attempt is None or restarts.will_restart(pod, attempt, facts.replaced) for attempt in latest):
+    if not is_final and any(each is None or restarts.will_restart(pod, each, facts.replaced) for each in latest):
         return "Running"
     return "Succeeded" if all(end and end["exitCode"] == 0 for end in ended) else "Failed"
 
@@ -208,12 +234,18 @@ def _conditions(
         "ContainersReady": ready,
         "PodScheduled": (True, "", ""),
     }
-    if facts.verdict and facts.verdict.is_disruption and phase in pod_actions.FINAL_PHASES:
-        values["DisruptionTarget"] = (True, "TerminationByKubelet", facts.verdict.disruption or facts.verdict.message)
     if restarts.can_restart_all_containers(pod):
         values["AllContainersRestarting"] = _begins_again(pod, view, phase)
     conditions = [_condition(pod, type_, *value, now_s=facts.now_s) for type_, value in values.items()]
     return conditions + _resizes(pod, facts, phase)
+
+
+def _end_conditions(pod: Pod, facts: PodFacts, phase: str) -> list[Document]:
+    """Returns the condition of a pod that the kubelet has ended for a reason outside of the pod."""
+    if not (facts.verdict and facts.verdict.is_disruption and phase in pod_actions.FINAL_PHASES):
+        return []
+    message = facts.verdict.disruption or facts.verdict.message
+    return [_condition(pod, "DisruptionTarget", True, "TerminationByKubelet", message, now_s=facts.now_s)]
 
 
 def _begins_again(pod: Pod, view: PodView, phase: str) -> tuple[bool, str, str]:

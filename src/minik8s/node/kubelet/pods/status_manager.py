@@ -1,12 +1,11 @@
 """Sends the status of a pod to the API server, and deletes the pod there when it has ended.
 
-It runs beside the pod's worker and never delays it. Only the newest status is sent: while the API server cannot be
-reached, later ones replace it. A pod that starts within `STARTING_S` is reported once, when it runs.
+It runs beside the pod's worker and never delays it. Statuses are sent in their order, so that a watch shows each one,
+however quickly the pod changes. While the API server cannot be reached, only the newest is kept.
 """
 
 import asyncio
 import random
-from contextlib import suppress
 from typing import Any, Protocol
 
 import msgspec
@@ -23,12 +22,8 @@ from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
 
-STARTING_S = 0.25
-"""How long the status of a pod that is being started or ended waits for the next one."""
-SIMULATED_STARTING_S = 5.0
-"""The same on simulated nodes, whose pods start at once unless the machine is overloaded."""
-
-_STARTING = ({"reason": "ContainerCreating"}, {"reason": "PodInitializing"})
+WAITING_MAX = 8
+"""The number of statuses of a pod that can wait to be sent. If there are more, the oldest is dropped."""
 
 
 class _RevisionMetadata(msgspec.Struct):
@@ -65,13 +60,13 @@ class StatusReporter(Protocol):
 class StatusManager:
     """Sends the status of one pod to the API server: `run` sends what `show` and `delete` have requested."""
 
-    def __init__(self, client: Client, pod: Pod, *, rng: random.Random, starting_s: float = STARTING_S) -> None:
+    def __init__(self, client: Client, pod: Pod, *, rng: random.Random) -> None:
         assert pod.metadata is not None
         self._client = client
         self._meta = pod.metadata
-        self._starting_s = starting_s
         self._backoff = Backoff(rng, first_s=0.2, max_s=5.0)
         self._desired: dict[str, Any] | None = None
+        self._waiting: list[dict[str, Any]] = []  # the oldest first; the last one is `_desired`
         self._sent: dict[str, Any] | None = None
         # A pod of an earlier kubelet usually has the right status already.
         self._former = pod.status if pod.status and pod.status.startTime else None
@@ -83,6 +78,7 @@ class StatusManager:
         """Requests to send this status, if it is new."""
         if status != self._desired:
             self._desired = status
+            self._waiting = [*self._waiting, status][-WAITING_MAX:]
             self._changed.set()
 
     def is_shown(self, pod: Pod) -> bool:
@@ -99,11 +95,12 @@ class StatusManager:
         """Sends until cancelled, or until the pod is deleted from the API."""
         while True:
             await self._changed.wait()
-            if self._is_passing():
-                await self._next_stage()
             self._changed.clear()
             try:
                 await self._send()
+                if self._must_delete:
+                    await self._delete()
+                    return
             except StatusError as error:
                 if _is_gone(error):
                     return
@@ -116,60 +113,27 @@ class StatusManager:
                     )
                 self._changed.set()
                 await asyncio.sleep(self._backoff.next_s())
+                del self._waiting[:-1]
             else:
                 self._backoff.reset()
-                if self._must_delete and not self._changed.is_set():
-                    return
-
-    def _is_passing(self) -> bool:
-        """Whether the pod is starting, or has only a new generation, as when its deletion begins."""
-        if self._must_delete or self._desired is None:
-            return False
-        return _is_starting(self._desired) or (
-            self._sent is not None and _without_generations(self._sent) == _without_generations(self._desired)
-        )
-
-    async def _next_stage(self) -> None:
-        """Waits for a status that is worth a request, for at most `starting_s`."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(self._starting_s):
-                while self._is_passing():
-                    self._changed.clear()
-                    await self._changed.wait()
 
     async def _send(self) -> None:
-        status = self._desired
-        former, self._former = self._former, None
-        if former and status is not None and _is_applied(status, document_of(former)):
+        while self._waiting:
+            status = self._waiting[0]
+            former, self._former = self._former, None
+            if not (former and _is_applied(status, document_of(former))):
+                sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
+                self._revision = int(sent.metadata.resourceVersion or 0)
             self._sent = status
-        if status is not None and status != self._sent:
-            sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
-            self._sent, self._revision = status, int(sent.metadata.resourceVersion or 0)
-        if self._must_delete and status is self._desired:
-            await self._client.delete(
-                PODS,
-                self._meta.name or "",
-                namespace=self._meta.namespace or "",
-                uid=self._meta.uid or "",
-                grace_period_s=0,
-            )
+            self._waiting = [each for each in self._waiting if each is not status]
+
+    async def _delete(self) -> None:
+        name, namespace, uid = self._meta.name or "", self._meta.namespace or "", self._meta.uid or ""
+        await self._client.delete(PODS, name, namespace=namespace, uid=uid, grace_period_s=0)
 
     @property
     def _name(self) -> str:
         return f"{self._meta.namespace}/{self._meta.name}"
-
-
-def _is_starting(status: dict[str, Any]) -> bool:
-    """Whether nothing of the pod has run, and nothing has failed."""
-    containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
-    return status.get("phase") == "Pending" and all(
-        each["state"].get("waiting") in _STARTING and not each["lastState"] for each in containers
-    )
-
-
-def _without_generations(status: dict[str, Any]) -> dict[str, Any]:
-    conditions = [each | {"observedGeneration": 0} for each in status.get("conditions") or ()]
-    return status | {"observedGeneration": 0, "conditions": conditions}
 
 
 def _is_applied(patch: dict[str, Any], document: dict[str, Any]) -> bool:

@@ -53,6 +53,12 @@ class StatusUpdater:
         """Returns whether a pod from the API has the phase and conditions of the last status."""
         return shows(pod, self._newest)
 
+    def begin(self, pod: Pod, group: asyncio.TaskGroup) -> None:
+        """Starts the pod's StatusReporter, unless it runs."""
+        if self._reporter is None:
+            self._reporter = self._make_reporter(pod)
+            self._reporting = group.create_task(self._reporter.run())
+
     def report(
         self,
         pod: Pod,
@@ -62,16 +68,15 @@ class StatusUpdater:
         failures: Mapping[str, StartFailure],
         pod_text: str,
         is_final: bool,
-        group: asyncio.TaskGroup,
     ) -> None:
         """Reports the current status. `is_final`: everything of the pod has stopped."""
-        if self._reporting is None or self._reporter is None:
-            self._reporter = self._make_reporter(pod)
-            self._reporting = group.create_task(self._reporter.run())
+        assert self._reporter is not None, "begin comes first"
         if not view.containers and pod.status and pod.status.phase in FINAL_PHASES:
             return  # removed after their end was reported
-        if not self._launcher.runs_programs and _is_gone_soon(pod):
-            return  # Nothing ended, and the request to delete the pod follows at once.
+        if names := self._unreported_exits(view, facts):
+            # As upstream, the exit of a container is shown before the back-off that follows it.
+            loops = {name: loop for name, loop in facts.crash_loops.items() if name not in names}
+            self._reporter.show(self._status(pod, view, replace(facts, crash_loops=loops), is_final=is_final))
         self._basis = view, facts
         status = self._status(pod, view, facts, is_final=is_final)
         self._reporter.show(status)
@@ -81,7 +86,10 @@ class StatusUpdater:
         """Reports the result of a probe, without what else has changed since the last status."""
         if self._reporter and self._basis:
             view, facts = self._basis
-            started, ready = {**facts.started, **self._health.started}, {**facts.ready, **self._health.ready}
+            started = {**facts.started, **self._health.started}
+            # As upstream, a container that passes its startup probe is shown as started before it is ready.
+            starting = {container_id: False for container_id, was in facts.started.items() if not was}
+            ready = {**starting, **facts.ready, **self._health.ready}
             facts = replace(facts, now_s=self._clock.now_s(), started=started, ready=ready)
             self._basis = view, facts
             self._reporter.show(self._status(pod, view, facts))
@@ -96,8 +104,17 @@ class StatusUpdater:
         if self._reporting:
             self._reporting.cancel()
 
+    def _unreported_exits(self, view: PodView, facts: PodFacts) -> set[str]:
+        """Returns the names of containers in a crash loop that have exited since the last status."""
+        if self._basis is None:
+            return set()
+        known = {each.id for each in self._basis[0].containers if each.state == "exited"}.union(facts.replaced)
+        latest = filter(None, map(view.latest, facts.crash_loops))
+        return {each.name for each in latest if each.state == "exited" and each.id not in known}
+
     def _status(self, pod: Pod, view: PodView, facts: PodFacts, *, is_final: bool = False) -> Document:
         node_ips, runtime_name = self._launcher.node_ips, self._runtime_name()
+        facts = replace(facts, reported_phase=self._newest.get("phase", ""))
         status = pod_status(pod, view, facts, node_ips=node_ips, runtime_name=runtime_name, is_final=is_final)
         if not (self._reporter and self._reporter.is_shown(pod)):
             # The pod does not have the last status yet, from which `pod_status` takes the times of conditions.
@@ -126,9 +143,3 @@ class BackOffEvents:
                 self._last_events[name] = failures[name].at_s
                 self._event(NORMAL, "BackOff", f'Back-off pulling image "{container["image"]}"', name)
                 self._event(WARNING, "Failed", "Error: ImagePullBackOff", name)
-
-
-def _is_gone_soon(pod: Pod) -> bool:
-    """Whether the API server deletes the pod as soon as the kubelet requests it."""
-    meta = pod.metadata
-    return meta is not None and meta.deletionTimestamp is not None and not meta.finalizers

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Container, Pod
-from minik8s.node.kubelet.logs.pod_logs import LogOptions
+from minik8s.node.kubelet.logs.pod_logs import SIMULATED, LogOptions
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes.volumes import DirectoryMount
@@ -61,15 +61,15 @@ def _message(home: Path, container: Container, ended: ContainerView) -> str:
     except OSError as error:
         return f"Error on reading termination log {file}: {error.strerror}"
     if not text and container.terminationMessagePolicy == "FallbackToLogsOnError" and ended.exit_code != 0:
-        text = _last_lines(ended.log_path)
+        text = _last_lines(ended)
     return text.decode(errors="replace")
 
 
-def _last_lines(log_path: str) -> bytes:
-    if not log_path:
-        return b""  # The container is simulated.
+def _last_lines(ended: ContainerView) -> bytes:
+    if not ended.log_path:
+        return f"{SIMULATED}\n".encode() if ended.started_at_s else b""
     try:
-        entries = _tail(Path(log_path), _LOG_TAIL_BYTES).splitlines()
+        entries = _tail(Path(ended.log_path), _LOG_TAIL_BYTES).splitlines()
     except OSError as error:
         return f"Error on reading termination message from logs: {error.strerror}".encode()
     return b"".join(map(LogOptions().render, entries[-LOG_LINES_MAX:]))[-LOG_BYTES_MAX:]

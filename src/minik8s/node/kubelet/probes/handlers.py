@@ -40,6 +40,17 @@ class HookError(Exception):
     """Raised when a lifecycle hook has failed."""
 
 
+def hook_failure(hook: LifecycleHandler, container: str, pod: str, error: HookError) -> str:
+    """Returns upstream's message about a hook that has failed. `pod` is the pod's name in messages."""
+    if hook.exec:
+        what = f"Exec lifecycle hook ([{' '.join(hook.exec.command or ())}])"
+    elif hook.httpGet:
+        what = f"HTTP lifecycle hook ({hook.httpGet.path or ''})"
+    else:
+        return f"Cannot run handler: {error}"
+    return f'{what} for Container "{container}" in Pod "{pod}" failed - error: {error}'
+
+
 class Handlers:
     """Runs the handlers of probes and hooks. `close` closes their connections."""
 

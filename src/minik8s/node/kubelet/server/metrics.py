@@ -1,7 +1,7 @@
 """The kubelet's own metrics, under upstream's names: runtime calls, pod starts and container terminations."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from typing import Any
 
@@ -55,6 +55,7 @@ class KubeletMetrics:
 
     def __init__(self, registry: CollectorRegistry, node_name: str, clock: Clock) -> None:
         self._clock = clock
+        self._registry = registry
         name = Gauge("kubelet_node_name", "The node's name. The count is always 1.", ["node"], registry=registry)
         name.labels(node_name).set(1)
         labels = ["container_type", "exit_code", "reason"]
@@ -83,6 +84,14 @@ class KubeletMetrics:
             registry=registry,
             counter=("kubelet_runtime_operations", "Cumulative number of runtime operations."),
         )
+
+    def count_running(self, *, pods: Callable[[], int], containers: Callable[[], int]) -> None:
+        """Adds the gauges of running pods and containers, whose values these functions return."""
+        text = "Number of pods that this kubelet manages."
+        Gauge("kubelet_running_pods", text, registry=self._registry).set_function(pods)
+        text = "Number of containers currently running"
+        gauge = Gauge("kubelet_running_containers", text, ["container_state"], registry=self._registry)
+        gauge.labels("running").set_function(containers)
 
     def called(self, request: str, duration_s: float, has_failed: bool) -> None:
         """Counts a runtime call by the type of its request, such as RunPodSandboxRequest."""

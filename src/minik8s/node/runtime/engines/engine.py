@@ -63,6 +63,7 @@ class Prepared(msgspec.Struct, frozen=True):
     image_ref: str
     uid: int = 0
     groups: Sequence[int] = ()
+    exits_at_start: bool = False  # the engine knows that it is never seen running
 
 
 class EngineUsage(msgspec.Struct, frozen=True):

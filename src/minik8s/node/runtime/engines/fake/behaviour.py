@@ -23,6 +23,8 @@ class FakeBehaviour(msgspec.Struct, frozen=True):
     """The behaviour of a simulated container in one run."""
 
     start_error: str = ""  # the error message if its start fails
+    hook_error: str = ""  # the output of its postStart hook, if that fails
+    exits_at_start: bool = False  # before its status can be read
     runs_s: float | None = None  # the duration; None: until it is stopped
     exit_code: int = 0
     cpu_milli: int = 0
@@ -64,7 +66,11 @@ def assign(name: str, attempt: int, of_container: Mapping[str, str], of_pod: Map
     number("ready-after-seconds", SECONDS_MAX)  # used by the kubelet; validated here
     if times is not None and attempt >= times:
         return usual
-    behaviour = replace(usual, start_error=annotation("start-error") or "")
+    behaviour = replace(
+        usual, start_error=annotation("start-error") or "", hook_error=annotation("post-start-error") or ""
+    )
+    if behaviour.hook_error:
+        return replace(behaviour, runs_s=None)
     if exit_code is None and runs_s is None:
         return behaviour
-    return replace(behaviour, runs_s=runs_s or 0, exit_code=exit_code or 0)
+    return replace(behaviour, runs_s=runs_s or 0, exit_code=exit_code or 0, exits_at_start=not runs_s)

@@ -2,8 +2,8 @@
 
 A container costs two small files and a task.
 
-behaviour.py determines how each container behaves. The kubelet must know about this engine (`Config.has_fake_runtime`),
-as no program responds to probes.
+behaviour.py determines how each container behaves. The kubelet must be that of `minik8s nodes`, as no program
+responds to probes.
 """
 
 import asyncio
@@ -67,8 +67,7 @@ class FakeEngine:
         pass
 
     def prepare(self, bundle: Bundle) -> Prepared:
-        _part(bundle)
-        return Prepared(image_id(bundle.config.image.image))
+        return Prepared(image_id(bundle.config.image.image), exits_at_start=_part(bundle).exits_at_start)
 
     def discard(self, bundle: Bundle) -> None:
         pass
@@ -86,7 +85,9 @@ class FakeEngine:
         return program
 
     def task(self, bundle: Bundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
-        """Returns a command that succeeds, and prints on stderr that nothing was executed."""
+        """Returns a command that succeeds, and prints on stderr that nothing was executed; or a hook that fails."""
+        if error := _part(bundle).hook_error:
+            return ExecSpec(["/bin/sh", "-c", 'printf %s "$0" >&2; exit 1', error], bundle.home, {})
         return ExecSpec(["/bin/sh", "-c", 'echo "$0" >&2', EXEC_LINE], bundle.home, {})
 
     def terminate(self, bundle: Bundle) -> bool:

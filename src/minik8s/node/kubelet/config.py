@@ -1,0 +1,55 @@
+"""The configuration of a kubelet, which `minik8s kubelet` and `minik8s nodes` make from their flags."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from minik8s.client.certificates import CertificateSpec
+from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.node.kubelet.images.image_gc import ImagePolicy
+from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
+from minik8s.node.kubelet.logs.log_rotation import LogPolicy
+from minik8s.node.kubelet.node.eviction import EvictionPolicy
+from minik8s.node.kubelet.node.heartbeat import LEASE_DURATION_S
+from minik8s.node.kubelet.node.node import HostFacts
+from minik8s.node.kubelet.pods.cgroups import Driver
+from minik8s.node.kubelet.pods.host_component import Follow
+from minik8s.node.kubelet.spec.dns import ClusterDns
+
+
+class Config(DataclassCompatible, msgspec.Struct, frozen=True):
+    """The configuration of a kubelet."""
+
+    machine: HostFacts
+    root: Path  # volumes and logs of pods
+    runtime_endpoint: str  # unix:///path
+    identity: Identity  # of the HTTPS server, with the CA that signs client certificates
+    crash_loop: CrashLoopPolicy = CrashLoopPolicy()
+    dns: ClusterDns = ClusterDns()
+    eviction: EvictionPolicy = EvictionPolicy()
+    images: ImagePolicy = ImagePolicy()
+    logs: LogPolicy = LogPolicy()
+    sync_s: float = 60.0  # interval at which running pods are synced, for changes that a node cannot watch
+    manifests: Path | None = None  # the directory of static pods
+    components: Follow | None = None  # components of the cluster that the node shows as pods
+    local_volumes: Path | None = None  # where the cluster's own provisioner creates volumes on this machine
+    storage_network: Path | None = None  # the namespace from which storage servers are reached; None: the kubelet's
+    has_fake_runtime: bool = False  # the runtime runs no programs, so the node is simulated
+    allowed_sysctls: tuple[str, ...] = ()  # sysctls that pods may set beside the safe ones, as sysctls.py parses them
+    missing: str = ""  # with a fake runtime: "ignore" starts pods whose ConfigMaps or Secrets do not exist
+    # with a fake runtime: "never" keeps containers running that would complete, except those of Jobs
+    completion: str = ""
+    has_short_lifecycle: bool = False  # with a fake runtime: pods skip the states and events of their start and end
+    resolv_conf: Path | None = None  # the node's own; None: pods without cluster DNS get no name servers
+    runs_as_root: bool = False  # root in containers is root of this machine, not that of a user namespace
+    has_memory_volumes: bool = False  # keep Secrets and emptyDirs of medium Memory in tmpfs; needs root
+    propagates_mounts: bool = False  # let drivers in containers mount volumes below `root`; needs root
+    has_pod_cgroups: bool = False  # create a cgroup for each pod below `kubepods`; needs root
+    cgroup_parents: tuple[str, ...] = ()  # names of the cgroups that contain `kubepods`, the outermost first
+    cgroup_driver: Driver = "cgroupfs"  # used if the runtime does not report its driver
+    rotated: Mapping[Path, CertificateSpec] = msgspec.field(
+        default_factory=dict
+    )  # certificates to renew: PEM files that also contain the key
+    lease_duration_s: int = LEASE_DURATION_S  # of the node's Lease

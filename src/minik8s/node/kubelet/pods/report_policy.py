@@ -1,0 +1,33 @@
+"""Decides which states of a pod are reported. Pure; pod_worker.py asks before it computes a status.
+
+By default they are those that upstream's kubelet reports. The short lifecycle of large simulations has only those in
+which a pod stays.
+"""
+
+import msgspec
+
+from minik8s.api.core_v1 import Pod
+from minik8s.node.kubelet.lifecycle.plan import Plan, PodFacts, StopSandbox
+from minik8s.node.kubelet.lifecycle.restarts import SETTLED_S
+from minik8s.node.kubelet.runtime.runtime_view import PodView
+
+
+class ReportPolicy(msgspec.Struct, frozen=True):
+    """The states of pods that a node reports."""
+
+    settling_s: float = SETTLED_S  # how long a container that may complete has to run before it is shown as running
+    is_short: bool = False
+
+    def omits(self, pod: Pod, view: PodView, plan: Plan, facts: PodFacts, *, has_killed: bool) -> bool:
+        """Returns whether the state before this plan is not reported. `has_killed`: containers were just ended."""
+        if any(each.id in facts.failed_hooks for each in view.running()):
+            return True  # As upstream, a container whose postStart hook has failed is never shown as running.
+        if has_killed and any(isinstance(each, StopSandbox) for each in plan.actions):
+            return True  # As upstream, stopped containers are reported together with their sandbox.
+        return self.is_short and (_is_gone_soon(pod) or (bool(plan.actions) and not facts.failures))
+
+
+def _is_gone_soon(pod: Pod) -> bool:
+    """Whether the API server deletes the pod as soon as the kubelet requests it."""
+    meta = pod.metadata
+    return meta is not None and meta.deletionTimestamp is not None and not meta.finalizers
