@@ -1,6 +1,8 @@
 """Nodes whose pods run nothing, for measuring the control plane of a cluster without kubelets.
 
-python -m tests.bench.idle_nodes URL TOKEN NODES
+    python -m tests.bench.idle_nodes URL TOKEN NODES LIFECYCLE
+
+For each pod they send the requests of simulated nodes with that lifecycle, `full` or `short`.
 """
 
 import asyncio
@@ -11,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from minik8s.api.coordination_v1 import LEASES
-from minik8s.api.core_v1 import NODES, PODS, Node, Pod
+from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, NODES, PODS, SERVICEACCOUNTS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
@@ -25,21 +27,24 @@ _CAPACITY = {"cpu": "32", "memory": "256Gi", "pods": "110"}
 _LEASE_NAMESPACE = "kube-node-lease"
 
 
-async def serve(client: Client, nodes: int) -> None:
+async def serve(client: Client, nodes: int, *, is_full: bool) -> None:
     """Create the nodes, and report them as ready and their pods as running, until cancelled."""
     names = [f"node-{number}" for number in range(nodes)]
     for name in names:
         await client.create(NODES, _node(name))
     changed: asyncio.Queue[Pod | Node] = asyncio.Queue()
 
-    def changes(type_: str, _: Any, new: Pod | Node) -> None:
-        if type_ != "DELETED":
+    def changes(type_: str, old: Any, new: Pod | Node) -> None:
+        is_status = isinstance(old, Pod) and bool(old.metadata.deletionTimestamp) == bool(
+            new.metadata.deletionTimestamp
+        )
+        if type_ != "DELETED" and not is_status:
             changed.put_nowait(new)
 
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(_renew(client, names))
         for _ in range(_WORKERS):
-            tasks.create_task(_work(client, changed))
+            tasks.create_task(_work(client, changed, is_full=is_full))
         # A busy API server ends watches of slow clients. Informers open them again.
         for kind, selector in ((NODES, ""), (PODS, "spec.nodeName!=")):
             informer: Informer[Any] = Informer(
@@ -49,23 +54,56 @@ async def serve(client: Client, nodes: int) -> None:
             tasks.create_task(informer.run())
 
 
-async def _work(client: Client, changed: asyncio.Queue[Pod | Node]) -> None:
+async def _work(client: Client, changed: asyncio.Queue[Pod | Node], *, is_full: bool) -> None:
     """Bring nodes and pods to their state. Retries, as a busy API server may not respond in time."""
     while True:
         obj = await changed.get()
         try:
-            await (_follow_pod(client, obj) if isinstance(obj, Pod) else _follow_node(client, obj))
+            await (_follow_pod(client, obj, is_full=is_full) if isinstance(obj, Pod) else _follow_node(client, obj))
         except StatusError as error:
             if error.reason not in ("NotFound", "Conflict"):  # Deleted or replaced meanwhile.
                 changed.put_nowait(obj)
 
 
-async def _follow_pod(client: Client, pod: Pod) -> None:
+async def _follow_pod(client: Client, pod: Pod, *, is_full: bool) -> None:
     name, place = pod.metadata.name, {"namespace": pod.metadata.namespace}
+
+    async def report(status: dict[str, Any]) -> None:
+        await client.patch(PODS, name, {"status": status}, subresource="status", **place)
+
     if pod.metadata.deletionTimestamp:
+        if is_full:
+            await report({"observedGeneration": pod.metadata.generation})
+            await _record(client, pod, "Killing")
+            await report(_unready(pod, "Failed", {"terminated": {"exitCode": 143, "finishedAt": _now()}}))
         await client.delete(PODS, name, grace_period_s=0, **place)
-    elif not _is_ready(pod):
-        await client.patch(PODS, name, {"status": _status(pod)}, subresource="status", **place)
+        return
+    if is_full:
+        waiting = _unready(pod, "Pending", {"waiting": {"reason": "ContainerCreating"}})
+        await report(waiting)
+        with suppress(StatusError):  # The controllers may not publish it.
+            await client.get(CONFIGMAPS, "kube-root-ca.crt", **place)
+        bound = {"apiVersion": "v1", "kind": "Pod", "name": name, "uid": pod.metadata.uid}
+        request = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"boundObjectRef": bound}}
+        await client.create_subresource(SERVICEACCOUNTS, pod.spec.serviceAccountName, "token", request, **place)
+        await report({"conditions": [*waiting["conditions"], _condition("PodReadyToStartContainers")]})
+        for reason in ("Pulling", "Pulled", "Created", "Started"):
+            await _record(client, pod, reason)
+    await report(_status(pod))
+
+
+async def _record(client: Client, pod: Pod, reason: str) -> None:
+    meta = pod.metadata
+    event = {
+        "metadata": {"name": f"{meta.name}.{reason.lower()}"},
+        "involvedObject": {"kind": "Pod", "name": meta.name, "namespace": meta.namespace, "uid": meta.uid},
+        "source": {"component": "kubelet", "host": pod.spec.nodeName},
+        "type": "Normal",
+        "reason": reason,
+        "message": reason,
+    }
+    with suppress(StatusError):  # As a kubelet, which drops events that it cannot write.
+        await client.create(EVENTS, event, namespace=meta.namespace)
 
 
 async def _follow_node(client: Client, node: Node) -> None:
@@ -117,6 +155,15 @@ def _status(pod: Pod) -> dict[str, Any]:
     }
 
 
+def _unready(pod: Pod, phase: str, state: dict[str, Any]) -> dict[str, Any]:
+    containers = [
+        each | {"ready": False, "started": False, "state": state} for each in _status(pod)["containerStatuses"]
+    ]
+    unready = [_condition(kind) | {"status": "False"} for kind in ("ContainersReady", "Ready")]
+    conditions = [_condition("PodScheduled"), _condition("Initialized"), *unready]
+    return {"phase": phase, "conditions": conditions, "containerStatuses": containers}
+
+
 def _condition(kind: str) -> dict[str, Any]:
     return {"type": kind, "status": "True", "lastTransitionTime": _now()}
 
@@ -125,11 +172,11 @@ def _now() -> str:
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-async def main(url: str, token: str, nodes: int) -> None:
+async def main(url: str, token: str, nodes: int, lifecycle: str) -> None:
     """Serve until the process ends."""
     transport = RestTransport(url, tls=reference.tls(), bearer_token=token, timeout_s=_TIMEOUT_S)
-    await serve(Client(transport, field_manager="nodes"), nodes)
+    await serve(Client(transport, field_manager="nodes"), nodes, is_full=lifecycle == "full")
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1], sys.argv[2], int(sys.argv[3])))
+    asyncio.run(main(sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4]))

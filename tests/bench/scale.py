@@ -2,9 +2,11 @@
 
 With --reference DIR, the programs in that folder create the same pods in turn with ours: kube-apiserver,
 kube-controller-manager and kube-scheduler, over an etcd of this machine. Their nodes are a small program of this
-benchmark (idle_nodes.py), which does less than any kubelet: compare the CPU time without «nodes», too.
+benchmark (idle_nodes.py), which sends the requests of the same lifecycle, but does less than any kubelet: compare
+the CPU time without «nodes», too. A measurement ends when all events are written.
 
-    scripts/bench scale [--nodes 100] [--pods 1000] [--rounds 3] [--reference DIR] [--no-deletion] [--json]
+    scripts/bench scale [--nodes 100] [--pods 1000] [--rounds 3] [--pod-lifecycle full|short] [--reference DIR]
+        [--no-deletion] [--json]
 """
 
 import argparse
@@ -47,6 +49,10 @@ _POLL_S = 0.2
 _START_S, _PODS_S = 600.0, 1800.0
 _NAME, _NAMESPACE = "web", "default"
 _ANY_POD = Request("list", "", "v1", "pods", namespace=_NAMESPACE, query={"limit": "1"})
+_ANY_EVENT = Request("list", "", "v1", "events", namespace=_NAMESPACE, query={"limit": "1"})
+_EVENTS_OF_START = {"full": 5, "short": 1}  # Scheduled; Pulling, Pulled, Created, Started
+_EVENTS_OF_END = {"full": 1, "short": 0}  # Killing
+_DROPPED_S = 10.0  # Components drop events if too many wait. After this time without a new one, no more will come.
 Figures = dict[str, Any]
 
 
@@ -76,6 +82,15 @@ class ControlPlane:
             return str(response.read().decode())
 
 
+@dataclass(frozen=True)
+class WrittenEvents:
+    """The number of events, with the time and the components' CPU time at which it was first seen."""
+
+    count: int
+    at_s: float
+    cpu_s: Counter[str]
+
+
 def count_requests(metrics: str) -> Counter[str]:
     """Return the requests by verb and resource, from the metrics of an API server."""
     counts: Counter[str] = Counter()
@@ -99,7 +114,7 @@ def p99_s(before: str, after: str) -> float:
 
 
 @contextlib.contextmanager
-def ours(nodes: int) -> Iterator[ControlPlane]:
+def ours(nodes: int, lifecycle: str = "short") -> Iterator[ControlPlane]:
     """A cluster of minik8s with one of each component, and nodes of the engine `fake`."""
     with tempfile.TemporaryDirectory(prefix="minik8s-bench-scale-") as place:
         name = Path(place).name.replace("_", "x")  # names of clusters have no underscores
@@ -108,7 +123,7 @@ def ours(nodes: int) -> Iterator[ControlPlane]:
         kubeconfig = f"--kubeconfig={place}/kubeconfig"
         up = ("up", *where, *size, "--engine=fake", f"--nodes={nodes}", kubeconfig, f"--wait={_START_S}")
         try:
-            _minik8s(*up)
+            _minik8s(*up, f"--pod-lifecycle={lifecycle}")
             directory = Path(place) / name
             record, state = load(directory), read_state(directory)
             assert record and state
@@ -126,12 +141,12 @@ def _minik8s(*arguments: str) -> None:
 
 
 @contextlib.contextmanager
-def upstream(programs: Path, nodes: int) -> Iterator[ControlPlane]:
+def upstream(programs: Path, nodes: int, lifecycle: str = "short") -> Iterator[ControlPlane]:
     """Upstream's programs, and nodes that only report their pods."""
     with tempfile.TemporaryDirectory(prefix="minik8s-bench-scale-") as place, contextlib.ExitStack() as stack:
         url, processes = stack.enter_context(reference.apiserver(programs, Path(place)))
         processes |= stack.enter_context(reference.controllers(programs, Path(place), url))
-        line = [sys.executable, "-m", "tests.bench.idle_nodes", url, reference.TOKEN, str(nodes)]
+        line = [sys.executable, "-m", "tests.bench.idle_nodes", url, reference.TOKEN, str(nodes), lifecycle]
         processes["nodes"] = stack.enter_context(reference.running(line))
         components = {name: [process.pid] for name, process in processes.items()}
         yield ControlPlane(url, reference.tls(), reference.TOKEN, components, lambda: reference.check(processes))
@@ -146,21 +161,25 @@ async def with_client(plane: ControlPlane, action: Callable[[Client], Any]) -> A
         await transport.close()
 
 
-def measure(plane: ControlPlane, nodes: int, pods: int, *, deletes: bool = True) -> Figures:
+def measure(plane: ControlPlane, nodes: int, pods: int, lifecycle: str, *, deletes: bool = True) -> Figures:
     """Create and delete the Deployment. CPU times are in ms per pod, memory is in MiB with all pods running."""
 
     async def work(client: Client) -> Figures:
         await until(lambda: are_ready(plane, client, nodes), "the nodes", failures=StatusError, within_s=_START_S)
         await asyncio.sleep(SETTLE_S)
-        before = plane.metrics()
+        before, earlier_events = plane.metrics(), await _count_events(client)
         cpu, begun_s = plane.cpu_s(), time.monotonic()
         await client.create(DEPLOYMENTS, _deployment(pods), namespace=_NAMESPACE)
         waits_s = sorted(await _poll(plane, lambda: _has_ready_pods(client, pods)))
-        ready_s, used = time.monotonic() - begun_s, plane.cpu_s() - cpu
+        ready_s = time.monotonic() - begun_s
+        written = await _all_events(plane, client, earlier_events + pods * _EVENTS_OF_START[lifecycle])
+        used = written.cpu_s - cpu
         after = plane.metrics()
         requests = count_requests(after) - count_requests(before)
         figures: Figures = {
-            "pods_per_s": pods / ready_s,
+            "pods_per_s": pods / (written.at_s - begun_s),
+            "ready_pods_per_s": pods / ready_s,
+            "events": (written.count - earlier_events) / pods,
             "cpu_ms": 1000 * used.total() / pods,
             "components": {name: 1000 * used[name] / pods for name in plane.components},
             "memory_mib": plane.memory_mib(),
@@ -173,8 +192,9 @@ def measure(plane: ControlPlane, nodes: int, pods: int, *, deletes: bool = True)
         cpu, begun_s = plane.cpu_s(), time.monotonic()
         await client.delete(DEPLOYMENTS, _NAME, namespace=_NAMESPACE)
         await _poll(plane, lambda: _has_no_pods(client))
-        figures["deleted_s"] = time.monotonic() - begun_s
-        used = plane.cpu_s() - cpu
+        written = await _all_events(plane, client, written.count + pods * _EVENTS_OF_END[lifecycle])
+        figures["deleted_s"] = written.at_s - begun_s
+        used = written.cpu_s - cpu
         figures["deletion_cpu_ms"] = 1000 * used.total() / pods
         figures["deletion_components"] = {name: 1000 * used[name] / pods for name in plane.components}
         return figures
@@ -195,6 +215,22 @@ async def _poll(plane: ControlPlane, condition: Callable[[], Any]) -> list[float
                 return waits_s
             plane.check()
             await asyncio.sleep(_POLL_S)
+
+
+async def _all_events(plane: ControlPlane, client: Client, expected: int) -> WrittenEvents:
+    """Wait until no more events are written: at least the `expected` number, or fewer if some were dropped."""
+    last = WrittenEvents(await _count_events(client), time.monotonic(), plane.cpu_s())
+    while True:
+        await asyncio.sleep(_POLL_S)
+        if (count := await _count_events(client)) != last.count:
+            last = WrittenEvents(count, time.monotonic(), plane.cpu_s())
+        elif count >= expected or time.monotonic() - last.at_s > _DROPPED_S:
+            return last
+
+
+async def _count_events(client: Client) -> int:
+    page = json.loads((await client.transport.call(_ANY_EVENT)).body)
+    return len(page["items"]) + int(page["metadata"].get("remainingItemCount", 0))
 
 
 async def are_ready(plane: ControlPlane, client: Client, nodes: int) -> bool:
@@ -239,16 +275,20 @@ def median(rounds: Iterable[Figures]) -> Figures:
     return result
 
 
-def run(nodes: int, pods: int, rounds: int, programs: Path | None, *, deletes: bool = True) -> dict[str, Figures]:
+def run(
+    nodes: int, pods: int, rounds: int, programs: Path | None, *, lifecycle: str = "full", deletes: bool = True
+) -> dict[str, Figures]:
     """Return the medians of clusters that start in turn."""
-    planes: dict[str, Callable[[], contextlib.AbstractContextManager[ControlPlane]]] = {OURS: lambda: ours(nodes)}
+    planes: dict[str, Callable[[], contextlib.AbstractContextManager[ControlPlane]]] = {
+        OURS: lambda: ours(nodes, lifecycle)
+    }
     if programs:
-        planes[REFERENCE] = lambda: upstream(programs, nodes)
+        planes[REFERENCE] = lambda: upstream(programs, nodes, lifecycle)
     figures: dict[str, list[Figures]] = {name: [] for name in planes}
     for _ in range(rounds):
         for name, start in planes.items():
             with start() as plane:
-                figures[name].append(measure(plane, nodes, pods, deletes=deletes))
+                figures[name].append(measure(plane, nodes, pods, lifecycle, deletes=deletes))
     return {name: median(each) for name, each in figures.items()}
 
 
@@ -271,6 +311,8 @@ def table(results: Mapping[str, Figures]) -> Iterator[str]:
             deletion_ms = _cell(each.get("deletion_components", {}).get(component), "{:.2f} ms")
             memory_mib = each["memory_mib"][component]
             yield f"  {component:<24}{cpu_ms:>12.2f} ms{deletion_ms:>15}{memory_mib:>8.0f} MiB"
+        yield f"  {'pods/s until ready':<24}{each['ready_pods_per_s']:>12.0f}"
+        yield f"  {'events per pod':<24}{each['events']:>12.2f}"
         yield f"  {'requests per pod':<24}{sum(each['requests'].values()):>12.2f}"
         for request, count in sorted(each["requests"].items(), key=lambda item: -item[1]):
             if count >= 0.05:
@@ -288,10 +330,13 @@ def main() -> None:
     parser.add_argument(
         "--reference", type=Path, help="folder with kube-apiserver, kube-controller-manager and kube-scheduler"
     )
-    parser.add_argument("--no-deletion", action="store_true", help="end when all pods are ready")
+    parser.add_argument("--pod-lifecycle", choices=_EVENTS_OF_START, default="full", help="as for minik8s up")
+    parser.add_argument("--no-deletion", action="store_true", help="end without deleting the pods")
     parser.add_argument("--json", action="store_true")
     args = parser.parse_args()
-    results = run(args.nodes, args.pods, args.rounds, args.reference, deletes=not args.no_deletion)
+    results = run(
+        args.nodes, args.pods, args.rounds, args.reference, lifecycle=args.pod_lifecycle, deletes=not args.no_deletion
+    )
     print(json.dumps(results) if args.json else "\n".join(table(results)))
 
 

@@ -97,6 +97,7 @@ def test_many_pods_are_measured(monkeypatch):
     figures = scale.run(2, 4, 1, None)
     each = figures[scale.OURS]
     assert each["requests"]["POST pods"] == 1
+    assert each["events"] >= 5
     assert each["pods_per_s"] > 0 and each["deleted_s"] > 0
     assert each["memory_mib"]["apiserver-0"] > 0
     assert any("POST pods/binding" in line for line in scale.table(figures))
