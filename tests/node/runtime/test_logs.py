@@ -4,8 +4,6 @@ import pytest
 
 from minik8s.node.runtime.logs import LINE_BYTES_MAX, LineSplitter, LogFile
 
-STAMP = b"1970-01-01T00:00:01.500000000Z"
-
 
 @pytest.mark.parametrize(
     ("pieces", "entries"),
@@ -25,7 +23,15 @@ STAMP = b"1970-01-01T00:00:01.500000000Z"
 def test_output_becomes_entries(pieces, entries):
     splitter = LineSplitter("stdout")
     written = b"".join(splitter.feed(piece, 1.5) for piece in pieces) + splitter.flush(1.5)
-    assert written == b"".join(STAMP + b" stdout " + entry + b"\n" for entry in entries)
+    assert written == b"".join(b"1970-01-01T00:00:01.5%08dZ stdout %b\n" % each for each in enumerate(entries))
+
+
+def test_times_increase_unless_the_clock_is_set_back():
+    splitter = LineSplitter("stdout")
+    written = b"".join(splitter.feed(b"a\n" * 1500, now_s) for now_s in (100.0, 100.000001, 50.0))
+    times = [entry.split()[0] for entry in written.splitlines()]
+    assert times[:3000] == sorted(set(times[:3000]))
+    assert times[3000] == b"1970-01-01T00:00:50.000000000Z"
 
 
 def test_a_container_without_a_log_starts():

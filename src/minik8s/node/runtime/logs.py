@@ -5,6 +5,7 @@ LineSplitter is pure. LogFile appends to the file. container_output.py uses both
 
 import os
 from datetime import UTC, datetime
+from functools import lru_cache
 from pathlib import Path
 
 from minik8s.kit.process.log import get_logger
@@ -12,22 +13,27 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 LINE_BYTES_MAX = 16 * 1024  # as in containerd; longer lines are split
+_SECOND_NS = 10**9
 
 
 class LineSplitter:
-    """Converts an output stream to log entries. Keeps an incomplete line until it is complete or `flush` is called."""
+    """Converts an output stream to log entries. Keeps an incomplete line until it is complete or `flush` is called.
+
+    Each entry has a later time than the one before it: clients join lines with equal times.
+    """
 
     def __init__(self, stream: str) -> None:
         self._stream = stream.encode()
         self._rest = b""
+        self._last_ns = 0
 
     def feed(self, data: bytes, now_s: float) -> bytes:
         """Returns the log entries that `data` completes."""
         *lines, rest = (self._rest + data).split(b"\n")
-        stamp = _stamp(now_s)
-        out = [entry for line in lines for entry in self._entries(stamp, line, b"F")]
+        now_ns = _nanoseconds(now_s)
+        out = [entry for line in lines for entry in self._entries(now_ns, line, b"F")]
         while len(rest) > LINE_BYTES_MAX:
-            out.append(self._entry(stamp, b"P", rest[:LINE_BYTES_MAX]))
+            out.append(self._entry(now_ns, b"P", rest[:LINE_BYTES_MAX]))
             rest = rest[LINE_BYTES_MAX:]
         self._rest = rest
         return b"".join(out)
@@ -35,15 +41,18 @@ class LineSplitter:
     def flush(self, now_s: float) -> bytes:
         """Returns the rest at the end of the stream. A line without a newline becomes a partial entry."""
         rest, self._rest = self._rest, b""
-        return self._entry(_stamp(now_s), b"P", rest) if rest else b""
+        return self._entry(_nanoseconds(now_s), b"P", rest) if rest else b""
 
-    def _entries(self, stamp: bytes, line: bytes, last_tag: bytes) -> list[bytes]:
+    def _entries(self, now_ns: int, line: bytes, last_tag: bytes) -> list[bytes]:
         parts = [line[at : at + LINE_BYTES_MAX] for at in range(0, len(line), LINE_BYTES_MAX)] or [b""]
         tags = [b"P"] * (len(parts) - 1) + [last_tag]
-        return [self._entry(stamp, tag, part) for tag, part in zip(tags, parts, strict=True)]
+        return [self._entry(now_ns, tag, part) for tag, part in zip(tags, parts, strict=True)]
 
-    def _entry(self, stamp: bytes, tag: bytes, text: bytes) -> bytes:
-        return b"%b %b %b %b\n" % (stamp, self._stream, tag, text)
+    def _entry(self, now_ns: int, tag: bytes, text: bytes) -> bytes:
+        # A larger difference means that the clock was set back.
+        self._last_ns = self._last_ns + 1 if 0 <= self._last_ns - now_ns < _SECOND_NS else now_ns
+        second, rest_ns = divmod(self._last_ns, _SECOND_NS)
+        return b"%b.%09dZ %b %b %b\n" % (_second_text(second), rest_ns, self._stream, tag, text)
 
 
 class LogFile:
@@ -83,6 +92,11 @@ class LogFile:
             self._fd = -1
 
 
-def _stamp(now_s: float) -> bytes:
-    """Returns the time in RFC 3339 format with nanoseconds, as CRI logs require. The last three digits are zeros."""
-    return datetime.fromtimestamp(now_s, UTC).strftime("%Y-%m-%dT%H:%M:%S.%f000Z").encode()
+def _nanoseconds(at_s: float) -> int:
+    return round(at_s * 1e6) * 1000
+
+
+@lru_cache(maxsize=2)
+def _second_text(at_s: int) -> bytes:
+    """Returns the time in RFC 3339 format, without its fraction and zone."""
+    return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%S").encode()
