@@ -1,10 +1,12 @@
 """Images are looked for where a container needs one, and recorded where it runs a program of this machine."""
 
 import asyncio
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.errors import RuntimeFault, failed
 from minik8s.node.runtime.images.no_images import NoImages, image_id
 from minik8s.node.runtime.images.optional_images import COMMAND, PROGRAM, OptionalImages
@@ -25,7 +27,7 @@ class Registry:
 
 def pull(image: str, command: str | None) -> str:
     service: Any = Registry()
-    images = OptionalImages(NoImages(), service, lambda command: command == "sh")
+    images = OptionalImages(NoImages(Path(), SystemClock()), service, lambda command: command == "sh")
     spec = cri.ImageSpec(image=image, annotations={} if command is None else {COMMAND: command})
     return asyncio.run(images.pull_image(cri.PullImageRequest(image=spec))).image_ref
 
@@ -57,7 +59,7 @@ def test_a_failed_pull_is_reported_for_a_command_that_this_machine_does_not_have
 def test_who_asks_is_told_of_the_program_that_runs_instead(is_pulled: bool, found: str) -> None:
     """Also if somebody has loaded the image: it does not run all the same."""
     service: Any = Registry()
-    images = OptionalImages(NoImages(), service, lambda command: command == "sh")
+    images = OptionalImages(NoImages(Path(), SystemClock()), service, lambda command: command == "sh")
     spec = cri.ImageSpec(image="web", annotations={COMMAND: "sh"})
     if is_pulled:
         asyncio.run(images.pull_image(cri.PullImageRequest(image=spec)))

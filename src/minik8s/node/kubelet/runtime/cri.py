@@ -250,7 +250,7 @@ class CriClient:
     async def image_directory(self) -> str:
         """Returns a directory on the file system of the images; "" if the runtime stores none."""
         file_systems = (await self._call(cri.ImageFsInfoRequest())).image_filesystems
-        return str(file_systems[0].fs_id.mountpoint) if file_systems else ""
+        return next((str(each.fs_id.mountpoint) for each in file_systems if each.used_bytes.value), "")
 
     async def remove_image(self, image: str) -> None:
         await self._call(cri.RemoveImageRequest(image=cri.ImageSpec(image=image)), WORK_TIMEOUT_S)

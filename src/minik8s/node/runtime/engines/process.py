@@ -48,7 +48,7 @@ class ProcessEngine:
     runs = "programs"
 
     def __init__(self, state: State, options: EngineOptions, clock: Clock) -> None:
-        self.images = NoImages()
+        self.images = NoImages(state.root, clock)
         self._state = state
         self._addresses = LoopbackAddresses(state)
         scratch = state.root / "probe"

@@ -6,7 +6,9 @@ the domain `invalid` fail, which RFC 2606 reserves: nothing can be pulled from t
 """
 
 import hashlib
+from pathlib import Path
 
+from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.errors import failed, invalid
 from minik8s.node.runtime.id_prefixes import complete
 from minik8s.node.runtime.images.reference import parse_id_prefix
@@ -17,9 +19,14 @@ IMAGES_MAX = 1000  # the names that ListImages returns; the oldest is removed fi
 
 
 class NoImages:
-    """The CRI ImageService of an engine that runs no images. It only records their names."""
+    """The CRI ImageService of an engine that runs no images. It only records their names.
 
-    def __init__(self) -> None:
+    It reports that they use nothing of the file system of `root`: upstream's kubelet needs one for its statistics.
+    """
+
+    def __init__(self, root: Path, clock: Clock) -> None:
+        self._root = root
+        self._clock = clock
         self._names: dict[str, None] = {}
 
     def pull_image(self, request: cri.PullImageRequest) -> cri.PullImageResponse:
@@ -52,7 +59,13 @@ class NoImages:
         return cri.RemoveImageResponse()
 
     def image_fs_info(self, request: cri.ImageFsInfoRequest) -> cri.ImageFsInfoResponse:
-        return cri.ImageFsInfoResponse()
+        usage = cri.FilesystemUsage(
+            timestamp=round(self._clock.now_s() * 1e9),
+            fs_id=cri.FilesystemIdentifier(mountpoint=str(self._root)),
+            used_bytes=cri.UInt64Value(value=0),
+            inodes_used=cri.UInt64Value(value=0),
+        )
+        return cri.ImageFsInfoResponse(image_filesystems=[usage], container_filesystems=[usage])
 
 
 def image_id(name: str) -> str:

@@ -34,7 +34,7 @@ class FakeEngine:
     runs = "nothing"
 
     def __init__(self, state: State, options: EngineOptions, clock: Clock) -> None:
-        self.images = NoImages()
+        self.images = NoImages(state.root, clock)
         self.info: Mapping[str, str] = {}
         self.warnings: Mapping[str, str] = {}
         self._addresses = LoopbackAddresses(state, has_ipv6=True)
