@@ -168,6 +168,7 @@ class Kubelet:
                 clock=self._clock,
                 volumes=drivers.stats if drivers else None,
                 components=self._components.usage,
+                probes=lambda: [(each.pod, each.probe_checks) for each in self._workers.values() if each.pod],
             ),
             clock=self._clock,
         )

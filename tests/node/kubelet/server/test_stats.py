@@ -39,7 +39,9 @@ def test_dashboards_find_the_usage_of_containers_under_the_names_of_cadvisor():
 @pytest.mark.slow
 def test_metrics_are_for_those_who_have_the_right(tmp_path):
     async def scenario(w: World):
-        await w.create("web", "sh", "-c", "while :; do :; done")
+        await w.create(
+            "web", "sh", "-c", "while :; do :; done", container={"readinessProbe": {"exec": {"command": ["true"]}}}
+        )
         await w.wait("web", is_ready)
         rule = {"apiGroups": [""], "resources": ["nodes/metrics"], "verbs": ["get"]}
         await w.client.create(CLUSTERROLES, {"metadata": {"name": "scraper"}, "rules": [rule]})
@@ -59,6 +61,10 @@ def test_metrics_are_for_those_who_have_the_right(tmp_path):
             assert status == 200
             assert 'container_cpu_usage_seconds_total{container="c",namespace="default",pod="web"} ' in text
             assert "resource_scrape_error 0.0" in text
+            status, text = await fetch("/metrics/probes")
+            (line,) = (line for line in text.splitlines() if 'result="successful"' in line)
+            assert line.startswith('prober_probe_total{container="c",namespace="default",pod="web",pod_uid="')
+            assert 'probe_type="Readiness"' in line
             status, text = await fetch("/metrics/cadvisor")
             assert status == 200
             assert 'container_cpu_usage_seconds_total{container="c",cpu="total",id="/kubepods/pod' in text

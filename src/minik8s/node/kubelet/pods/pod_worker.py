@@ -7,7 +7,7 @@ worker for each pod uid, and it carries out actions one after another, so a pod 
 import asyncio
 import math
 from asyncio import sleep
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from pathlib import Path
 
 from minik8s.api.core_v1 import Pod
@@ -156,6 +156,11 @@ class PodWorker:
     def running_containers(self) -> int:
         """The number of running containers in the last reported status."""
         return self._status.running_containers
+
+    @property
+    def probe_checks(self) -> Mapping[tuple[str, str, str], int]:
+        """The number of checks by container name, kind of probe and result."""
+        return self._health.checks
 
     @property
     def returned(self) -> Pod | None:

@@ -24,6 +24,13 @@ class ContainerHealth:
     ready: dict[str, bool] = field(default_factory=dict)
     unhealthy: dict[str, str] = field(default_factory=dict)  # with the message: the container has to be killed
     grace_s: dict[str, int] = field(default_factory=dict)  # grace period for killing it, if the probe has its own
+    checks: dict[tuple[str, str, str], int] = field(default_factory=dict)
+    """The number of checks by container name, kind of probe and result, in the words of upstream's metric."""
+
+    def count(self, container: str, kind: str, result: HandlerResult) -> None:
+        """Counts a check."""
+        key = container, kind, {"failure": "failed", "unknown": "unknown"}.get(result.result, "successful")
+        self.checks[key] = self.checks.get(key, 0) + 1
 
     def condemn(self, container_id: str, probe: Probe, why: str) -> None:
         """Records that the liveness or startup probe has failed, so that the container is killed."""
@@ -88,6 +95,11 @@ async def watch(
     """
     container, container_id = target.container, target.container_id
 
+    def on_check(kind: str, result: HandlerResult) -> None:
+        health.count(container.name, kind, result)
+        if event := _event(kind, result):
+            report(*event)
+
     async def startup(probe: Probe) -> bool:
         def on_result(answer: bool, message: str) -> bool:
             if answer:
@@ -97,7 +109,7 @@ async def watch(
             on_change()
             return False
 
-        await _run_probe(probe, "Startup", target, handlers, running_s, on_result, report, is_over=is_ending)
+        await _run_probe(probe, "Startup", target, handlers, running_s, on_result, on_check, is_over=is_ending)
         return health.started.get(container_id, False)
 
     async def liveness(probe: Probe) -> None:
@@ -108,7 +120,7 @@ async def watch(
             on_change()
             return False
 
-        await _run_probe(probe, "Liveness", target, handlers, running_s, on_result, report, is_over=is_ending)
+        await _run_probe(probe, "Liveness", target, handlers, running_s, on_result, on_check, is_over=is_ending)
 
     async def readiness(probe: Probe) -> None:
         def on_result(answer: bool, message: str) -> bool:
@@ -117,7 +129,7 @@ async def watch(
             return True
 
         verdict = health.ready.get(container_id)
-        await _run_probe(probe, "Readiness", target, handlers, running_s, on_result, report, verdict=verdict or None)
+        await _run_probe(probe, "Readiness", target, handlers, running_s, on_result, on_check, verdict=verdict or None)
 
     if container.startupProbe and not health.started.get(container_id) and not await startup(container.startupProbe):
         return
@@ -135,7 +147,7 @@ async def _run_probe(
     handlers: Handlers,
     running_s: float,
     on_result: Callable[[bool, str], bool],
-    report: Report,
+    on_check: Callable[[str, HandlerResult], None],
     *,
     verdict: bool | None = None,
     is_over: Callable[[], bool] = lambda: False,
@@ -150,8 +162,7 @@ async def _run_probe(
     next_s = now_s()
     while not is_over():
         result = await handlers.probe(probe, target)
-        if event := _event(kind, result):
-            report(*event)
+        on_check(kind, result)
         is_well = result.result in ("success", "warning")
         # As upstream, an unknown result counts neither as success nor as failure.
         if result.result != "unknown" and tally.add(is_well) and not on_result(is_well, result.text):

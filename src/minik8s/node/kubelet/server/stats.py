@@ -1,11 +1,11 @@
-"""Serves /stats/summary and /metrics, /metrics/resource, /metrics/cadvisor: the resource usage of a node and its pods.
+"""Serves /stats/summary and /metrics, with /resource, /cadvisor and /probes below it: about a node and its pods.
 
 Names are upstream's. http.py adds the routes. The usage of pods comes from CRI, so any runtime will do.
 """
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
+from minik8s.api.core_v1 import Pod
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, rfc3339
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
@@ -25,6 +26,8 @@ log = get_logger(__name__)
 Document = dict[str, Any]
 Volumes = Mapping[str, Sequence[Document]]
 """Volume statistics as in /stats/summary, by the uid of their pod."""
+ProbeChecks = tuple[Pod, Mapping[tuple[str, str, str], int]]
+"""A pod, and the number of its checks by container name, kind of probe and result."""
 
 
 _SHARED_S = 0.5
@@ -48,6 +51,7 @@ class KubeletStats:
         clock: Clock,
         volumes: Callable[[], Awaitable[Volumes]] | None = None,
         components: Callable[[float], list[ContainerUsage]] = lambda now_s: [],
+        probes: Callable[[], Iterable[ProbeChecks]] = tuple,
     ) -> None:
         self._cri = cri
         self._node_name = node_name
@@ -56,6 +60,7 @@ class KubeletStats:
         self._clock = clock
         self._volumes = volumes
         self._components = components
+        self._probes = probes
 
     def routes(self) -> list[web.RouteDef]:
         """Returns the routes, which are upstream's."""
@@ -63,6 +68,7 @@ class KubeletStats:
             web.get("/metrics", self._own_metrics),
             web.get("/metrics/resource", self._resource_metrics),
             web.get("/metrics/cadvisor", self._cadvisor_metrics),
+            web.get("/metrics/probes", self._probe_metrics),
             web.get("/stats/summary", self._summary),
         ]
 
@@ -82,6 +88,9 @@ class KubeletStats:
         )
         failure.add_metric((), int(has_failed))
         return _exposed(_Collected([*cadvisor_metrics(self._machine(), containers), failure]))
+
+    async def _probe_metrics(self, request: web.Request) -> web.Response:
+        return _exposed(_Collected([probe_metric(self._probes())]))
 
     async def _scraped(self) -> tuple[list[ContainerUsage], bool]:
         """Returns the usage of containers, and whether the runtime failed to report it."""
@@ -141,6 +150,21 @@ class _Collected:
 
     def collect(self) -> Iterator[Metric]:
         return iter(self._metrics)
+
+
+def probe_metric(pods: Iterable[ProbeChecks]) -> Metric:
+    """Returns the counter of the checks of probes. Pure."""
+    total = CounterMetricFamily(
+        "prober_probe_total",
+        "Cumulative number of a liveness, readiness or startup probe for a container by result.",
+        labels=("container", "probe_type", "result", "namespace", "pod", "pod_uid"),
+    )
+    for pod, checks in pods:
+        meta = pod.metadata
+        assert meta is not None
+        for labels, count in checks.items():
+            total.add_metric((*labels, meta.namespace or "", meta.name or "", meta.uid or ""), count)
+    return total
 
 
 def resource_metrics(machine: NodeUsage, containers: Sequence[ContainerUsage]) -> list[Metric]:
