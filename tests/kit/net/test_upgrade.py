@@ -156,8 +156,12 @@ def test_an_answer_that_is_no_http_is_an_error(answer, error):
 
 
 def test_a_server_that_says_nothing_is_given_up():
+    async def stay_silent(reader, writer):
+        await reader.read()
+        writer.close()
+
     async def main():
-        async with await asyncio.start_server(lambda reader, writer: None, "127.0.0.1", 0) as server:
+        async with await asyncio.start_server(stay_silent, "127.0.0.1", 0) as server:
             with pytest.raises(TimeoutError):
                 port = server.sockets[0].getsockname()[1]
                 await upgrade.ask("127.0.0.1", port, "/", protocol="SPDY/3.1", timeout_s=0.05)

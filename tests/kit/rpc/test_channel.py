@@ -126,9 +126,11 @@ def test_what_is_said_to_be_unprocessed_no_server_has_seen():
 
 
 def test_a_slow_server_gets_longer_to_finish_a_handshake():
-    async def greet(_, writer):
-        await asyncio.sleep(0.15)
-        writer.write(frames.settings({}))
+    async def greet(reader, writer):
+        with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+            await asyncio.sleep(0.15)
+            writer.write(frames.settings({}))
+            await reader.read()
 
     async def main() -> None:
         limits = RpcLimits(preface_timeout_s=0.02, connect_timeout_max_s=20.0)
