@@ -14,6 +14,7 @@ PACKAGE = ROOT / "src/minik8s"
 PAGES = (
     ROOT / "README.md",
     ROOT / "CONTRIBUTING.md",
+    ROOT / "SECURITY.md",
     *sorted((ROOT / "docs").glob("*.md")),
     *sorted(PACKAGE.rglob("*.md")),
 )
