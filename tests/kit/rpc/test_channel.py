@@ -152,6 +152,8 @@ def test_many_clients_of_a_process_connect_in_turn():
 
         async def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             waiting.append(writer)
+            with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+                await reader.read()
 
         async with await asyncio.start_server(accept, "127.0.0.1") as server:
             port = server.sockets[0].getsockname()[1]
