@@ -224,7 +224,7 @@ ABILITIES: dict[str, Callable[[Cluster], str]] = {
     "be made by `kubectl create deployment --image` and `expose`": _deployment,
     "be reached by Services: ClusterIP, NodePort, LoadBalancer": _services,
     "follow an ExternalName": _aliases,
-    "be closed by NetworkPolicies": _policies,
+    "be isolated by NetworkPolicies": _policies,
     "be entered by `exec -it`": _terminal,
     "get and give files by `cp`": _copies,
     "be reached by `port-forward`": _forwarding,
