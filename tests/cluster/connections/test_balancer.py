@@ -91,7 +91,13 @@ def test_connections_are_spread_and_half_closing_works() -> None:
 def test_it_ends_without_a_word_on_who_is_connected(caplog: pytest.LogCaptureFixture) -> None:
     async def main() -> None:
         address, a = free_address(), free_address()
-        server = await asyncio.start_server(lambda _, writer: writer.write(b"hello"), *a)
+
+        async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            with contextlib.closing(writer), contextlib.suppress(ConnectionError):
+                writer.write(b"hello")
+                await reader.read()
+
+        server = await asyncio.start_server(greet, *a)
         async with server, running(ApiServerBalancer(Config(listen=address, backends=(a,)))):
             reader, _ = await until(lambda: asyncio.open_connection(*address), failures=ConnectionRefusedError)
             assert await reader.read(5) == b"hello"
