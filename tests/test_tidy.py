@@ -93,7 +93,8 @@ ORDER = {
     """,
     "node/dns": "* handlers resolver server dns",
     "node/ingress": """
-        headers exchange body verification http1 http2 * gateway nginx proxy server gateway_controller ingress
+        headers exchange body verification connection backend_call responding http1 http2
+        * gateway nginx proxy server gateway_controller ingress
     """,
     "node/kubelet": "runtime spec lifecycle logs probes volumes images devices pods node server config parts * kubelet",
     "node/kubelet/volumes": "* csi",

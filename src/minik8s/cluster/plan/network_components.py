@@ -66,4 +66,4 @@ def ingress(site: ClusterOnDisk) -> Task:
     if site.cluster.is_rootless:
         flags["gate"] = gate_path(site.directory)
     flags |= site.lease("ingress") if site.cluster.advertise_address else {"leader-elect": "false"}
-    return task("ingress", "ingress", flags, stage=STAGE_CLIENT, imports=["minik8s.node.ingress", CRYPTOGRAPHY])
+    return task("ingress", "ingress", flags, stage=STAGE_CLIENT, imports=["minik8s.node.ingress.ingress", CRYPTOGRAPHY])

@@ -9,7 +9,7 @@ PAUSE_S = 60.0  # nginx's client_body_timeout
 
 
 class RequestBody:
-    """The body of a request, read in chunks. If a limit ends it, `fault` has the HTTP status for the client."""
+    """The body of a request, read in chunks. If it is incomplete, `fault` has the HTTP status for the client."""
 
     def __init__(self, content: BodyContent, *, size_max: int, pause_s: float | None = PAUSE_S) -> None:
         """`size_max` is in bytes; 0: no limit."""
@@ -20,17 +20,15 @@ class RequestBody:
         self.fault = 0
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
-        """Yields the chunks; once. Raises ValueError or TimeoutError at a limit, so that the backend sees an incomplete
-        request.
-        """
+        """Yields the chunks; once. Raises OSError, or ValueError if the body is too large."""
         self.has_begun = True
         size = 0
         while True:
             try:
                 async with asyncio.timeout(self._pause_s):
                     chunk = await self._content.readany()
-            except TimeoutError:
-                self.fault = 408
+            except OSError as error:
+                self.fault = 408 if isinstance(error, TimeoutError) else 400
                 raise
             if not chunk:
                 return

@@ -1,6 +1,6 @@
 """A request and its response, independent of the version of HTTP that client and backend use."""
 
-from collections.abc import AsyncGenerator, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Protocol
 from urllib.parse import quote
@@ -9,10 +9,14 @@ import msgspec
 from multidict import CIMultiDict
 from yarl import URL
 
-from minik8s.kit.net.bytestream import SocketStream
+from minik8s.kit.net.bytestream import ByteStream
+from minik8s.node.ingress.headers import Fields
 
 _GRPC_STATUSES = {400: "13", 404: "12", 413: "8", 421: "12"}
 """INTERNAL, UNIMPLEMENTED and RESOURCE_EXHAUSTED; all others are UNAVAILABLE."""
+
+Inform = Callable[[int, CIMultiDict[str]], None]
+"""Sends the status and the headers of an interim response to a client."""
 
 
 class NotProcessed(ConnectionError):
@@ -24,6 +28,20 @@ class BodyContent(Protocol):
 
     async def readany(self) -> bytes:
         """Returns the next bytes; b"" at the end."""
+
+
+class ResponseContent(Protocol):
+    """The body of a response, which is still arriving. Its reader must release it."""
+
+    @property
+    def trailers(self) -> Fields:
+        """The headers that follow the body, after it was read. Only HTTP/2 passes them on."""
+
+    async def readany(self) -> bytes:
+        """Returns the next bytes; b"" at the end. Raises OSError if the body is incomplete."""
+
+    def release(self) -> None:
+        """Ends the request at the backend."""
 
 
 class ClientConnection(msgspec.Struct, frozen=True):
@@ -45,6 +63,7 @@ class ClientRequest(msgspec.Struct, frozen=True):
     headers: CIMultiDict[str]
     connection: ClientConnection
     content: BodyContent | None = None
+    inform: Inform | None = None
 
     @property
     def scheme(self) -> str:
@@ -76,18 +95,19 @@ class ClientRequest(msgspec.Struct, frozen=True):
 
 
 class ProxyResponse(msgspec.Struct):
-    """A response for a client. A body that breaks raises OSError."""
+    """A response for a client."""
 
     status: int
     headers: CIMultiDict[str] = msgspec.field(default_factory=CIMultiDict)
-    body: bytes | AsyncGenerator[bytes, None] = b""
+    body: bytes | ResponseContent = b""
     reason: str | None = None
-    trailers: Callable[[], Iterable[tuple[str, str]]] | None = None
-    """Returns the headers that follow the body, after it was read. Only HTTP/2 passes them on."""
     is_refusal: bool = False
     """Whether the proxy itself refuses the request."""
-    tunnel: SocketStream | None = None
+    tunnel: ByteStream | None = None
     """The connection to the backend, if it has accepted to switch protocols (101)."""
+
+
+Serve = Callable[[ClientRequest], Awaitable[ProxyResponse]]
 
 
 def refusal(status: int, why: str = "") -> ProxyResponse:

@@ -1,11 +1,11 @@
 """Forwards requests to backends, and turns what goes wrong into responses for clients."""
 
-from minik8s.kit.net import upgrade
 from minik8s.kit.process.log import get_logger
+from minik8s.node.ingress.backend_call import BackendRequest
 from minik8s.node.ingress.body import PAUSE_S, RequestBody
 from minik8s.node.ingress.exchange import ClientRequest, ProxyResponse, refusal
 from minik8s.node.ingress.headers import to_backend, to_client, upgrade_of
-from minik8s.node.ingress.upstream import BackendRequest, Target, Upstream
+from minik8s.node.ingress.upstream import Target, Upstream
 
 log = get_logger(__name__)
 
@@ -25,24 +25,21 @@ def request_for(
         port=client.connection.port,
     )
     body = RequestBody(client.content, size_max=body_size_max, pause_s=pause_s) if client.content else None
-    return BackendRequest(client.method, target, authority, headers, body)
+    upgrade = "" if body else upgrade_of(client.headers.items())
+    return BackendRequest(client.method, target, authority, headers, body, upgrade)
 
 
 async def forward(client: ClientRequest, upstream: Upstream, target: Target, request: BackendRequest) -> ProxyResponse:
     """Returns the response of a backend, whose body is still arriving."""
     try:
-        if (protocol := upgrade_of(client.headers.items())) and request.body is None:
-            backend = await upstream.switch(target, request, protocol)
-            return ProxyResponse(101, to_client(backend.headers.items()), tunnel=backend)
-        response = await upstream.ask(target, request)
-        response.headers = to_client(response.headers.items())
-        return response
-    except upgrade.UpgradeRefused as refused:
-        headers = to_client(refused.headers.items())
-        headers.popall("Content-Length", None)  # A long body was read only in part.
-        return ProxyResponse(refused.status, headers, refused.body)
+        response = await upstream.ask(target, request, client.inform)
     except (OSError, ValueError) as error:
         if request.body and request.body.fault:
             return refusal(request.body.fault)
         log.info("no response from the backend", host=request.authority, path=request.target, error=str(error))
         return refusal(504 if isinstance(error, TimeoutError) else 502)
+    protocol = response.headers.get("Upgrade", request.upgrade)
+    response.headers = to_client(response.headers.items())
+    if response.tunnel:
+        response.headers.update(Connection="Upgrade", Upgrade=protocol)
+    return response

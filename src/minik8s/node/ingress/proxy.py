@@ -1,7 +1,7 @@
 """The reverse proxy for Ingresses: finds the route of a request, and forwards it to a backend.
 
 Bodies are streamed in both directions, at the speed of the slower side. Limits: lines of 8 KiB and 128 headers
-(aiohttp's; 400), and the body size that the Ingress allows (413).
+(400), and the body size that the Ingress allows (413).
 """
 
 from collections.abc import Callable

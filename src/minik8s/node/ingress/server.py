@@ -5,23 +5,17 @@ import contextlib
 import functools
 import socket
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from typing import cast
+from collections.abc import AsyncIterator, Callable, Mapping
 
+from minik8s.kit.net.bytestream import notice_loss
 from minik8s.kit.process.run import StartError
-from minik8s.kit.rpc.frames import PREFACE
 from minik8s.node.ingress.certificates import SERVER_NAME
-from minik8s.node.ingress.exchange import ClientConnection, ClientRequest, ProxyResponse
-from minik8s.node.ingress.http1.server import Http1ServerConnection
-from minik8s.node.ingress.http2.server import Http2ServerConnection
+from minik8s.node.ingress.connection import IDLE_S, PeerConnection
+from minik8s.node.ingress.exchange import ClientConnection, Serve
 
 _SHUTDOWN_S = 3.0  # for requests in progress
 _BACKLOG = 1024
-_PREFACE_PART_BYTES = 4  # `PRI `, which no method of HTTP/1 begins with
-
-
-Serve = Callable[[ClientRequest], Awaitable[ProxyResponse]]
-ServerConnection = Http1ServerConnection | Http2ServerConnection
+_PREFACE = b"PRI "  # The beginning of the preface of HTTP/2, and no method of HTTP/1.
 
 
 @contextlib.asynccontextmanager
@@ -84,13 +78,13 @@ class _Connections:
     """The open connections of clients."""
 
     def __init__(self) -> None:
-        self._open: set[ServerConnection] = set()
+        self._open: set[PeerConnection] = set()
         self._are_closed = asyncio.Event()
 
-    def add(self, connection: ServerConnection) -> None:
+    def add(self, connection: PeerConnection) -> None:
         self._open.add(connection)
 
-    def remove(self, connection: ServerConnection) -> None:
+    def remove(self, connection: PeerConnection) -> None:
         """Removes a connection that is closed."""
         self._open.discard(connection)
         if not self._open:
@@ -100,7 +94,7 @@ class _Connections:
         """Closes all connections. Requests in progress have a few seconds."""
         self._are_closed.clear()
         for connection in tuple(self._open):
-            connection.close()
+            connection.shut_down()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_SHUTDOWN_S):
                 if self._open:
@@ -109,35 +103,47 @@ class _Connections:
             connection.abort()
 
 
-class _NewConnection(asyncio.Protocol):
+class _NewConnection(PeerConnection):
     """A connection of a client, until it is known which version of HTTP it uses.
 
     With TLS the client has said so (ALPN); else HTTP/2 begins with a preface that is no request of HTTP/1.
     """
 
     def __init__(self, serve: Serve, connections: _Connections) -> None:
+        super().__init__(IDLE_S, connections.remove)
         self._serve, self._connections = serve, connections
         self._data = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)  # uvloop's transports only have the methods, not the type
+        super().connection_made(transport)
+        self._connections.add(self)
         if encrypted := transport.get_extra_info("ssl_object"):
-            self._become(Http2ServerConnection if encrypted.selected_alpn_protocol() == "h2" else Http1ServerConnection)
+            self._become(is_http2=encrypted.selected_alpn_protocol() == "h2")
 
     def data_received(self, data: bytes) -> None:
         self._data += data
-        if not PREFACE.startswith(self._data[: len(PREFACE)]):
-            self._become(Http1ServerConnection)
-        elif len(self._data) >= _PREFACE_PART_BYTES:
-            self._become(Http2ServerConnection)
+        if self._data.startswith(_PREFACE):
+            self._become(is_http2=True)
+        elif not _PREFACE.startswith(self._data):
+            self._become(is_http2=False)
 
-    def _become(self, version: type[ServerConnection]) -> None:
+    def _become(self, *, is_http2: bool) -> None:
+        # Most clusters never get a request, and need not import h11 and h2.
+        from minik8s.node.ingress.http1.server import Http1ServerConnection
+        from minik8s.node.ingress.http2.server import Http2ServerConnection
+
         transport = self._transport
         peer, own = transport.get_extra_info("peername"), transport.get_extra_info("sockname")
+        if not (peer and own and self.is_open):
+            self.abort()  # The client has reset the connection already.
+            return
+        notice_loss(transport)
         encrypted = transport.get_extra_info("ssl_object")
         client = ClientConnection(peer[0], own[1], encrypted is not None, getattr(encrypted, SERVER_NAME, ""))
+        version = Http2ServerConnection if is_http2 else Http1ServerConnection
         connection = version(self._serve, client, self._connections.remove)
         self._connections.add(connection)
+        self.connection_lost(None)
         transport.set_protocol(connection)
         connection.connection_made(transport)
         if self._data:

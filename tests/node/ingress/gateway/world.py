@@ -13,6 +13,7 @@ from multidict import CIMultiDict
 
 from minik8s.api.core_v1 import ConfigMap
 from minik8s.kit.crypto.tls import Authority
+from minik8s.node.ingress.backend_call import BackendRequest
 from minik8s.node.ingress.backends import Endpoint, IngressBackends
 from minik8s.node.ingress.exchange import ClientConnection, ClientRequest, ProxyResponse
 from minik8s.node.ingress.gateway.addresses import assign
@@ -34,7 +35,7 @@ from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.references import CertificateObjects, Grants
 from minik8s.node.ingress.gateway.render import CONTROLLER, ClusterState, ours, render
 from minik8s.node.ingress.gateway.statuses import ROUTES, statuses
-from minik8s.node.ingress.upstream import BackendRequest, Target
+from minik8s.node.ingress.upstream import Target
 from tests.node.ingress.factories import address_of, backends
 
 Document = dict[str, Any]
@@ -128,7 +129,7 @@ class Recorder:
         self.heard: list[tuple[Target, BackendRequest]] = []
         self.headers = headers
 
-    async def ask(self, target: Target, request: BackendRequest) -> ProxyResponse:
+    async def ask(self, target: Target, request: BackendRequest, inform: object = None) -> ProxyResponse:
         self.heard.append((target, request))
         return ProxyResponse(200, CIMultiDict(self.headers))
 

@@ -39,6 +39,10 @@ class Echo(grpc.GenericRpcHandler):
         context.add_done_callback(lambda _: self.ended.set())
         async for request in requests:
             yield request
+            if request == b"fail":
+                await context.abort(grpc.StatusCode.PERMISSION_DENIED, "no")
+            if request == b"end":
+                return
 
     async def _fail(self, request: bytes, context: grpc.aio.ServicerContext) -> bytes:
         await context.abort(grpc.StatusCode.FAILED_PRECONDITION, "not näw")
@@ -89,6 +93,16 @@ async def test_a_stream_goes_on_in_both_directions():
         await stream.done_writing()
         assert await stream.read() is grpc.aio.EOF
         assert await stream.code() is grpc.StatusCode.OK
+
+
+@scenario
+async def test_a_stream_that_the_server_ends_first_keeps_its_messages_and_status():
+    async with calling() as (channel, _):
+        for message, code in {b"end": grpc.StatusCode.OK, b"fail": grpc.StatusCode.PERMISSION_DENIED}.items():
+            stream: Any = channel.stream_stream("/e.Echo/Many")()
+            await stream.write(message)
+            assert await stream.read() == message
+            assert await stream.code() is code
 
 
 @scenario

@@ -1,16 +1,16 @@
 """Sends copies of requests to further backends (RequestMirror), whose responses are ignored."""
 
 import asyncio
-import contextlib
 from collections.abc import Sequence
 
 import msgspec
 
 from minik8s.kit.process.log import get_logger
+from minik8s.node.ingress.backend_call import BackendRequest
 from minik8s.node.ingress.body import RequestBody
 from minik8s.node.ingress.exchange import BodyContent, ClientRequest
 from minik8s.node.ingress.gateway.filters import Mirror
-from minik8s.node.ingress.upstream import BackendRequest, Target, Upstream
+from minik8s.node.ingress.upstream import Target, Upstream
 
 log = get_logger(__name__)
 
@@ -84,7 +84,7 @@ class RequestMirrors:
         """Sends a request to all mirrors."""
         for number, mirror in enumerate(mirrors):
             body = RequestBody(copies[number], size_max=0) if copies else None
-            copied = msgspec.structs.replace(request, headers=request.headers.copy(), body=body)
+            copied = msgspec.structs.replace(request, headers=request.headers.copy(), body=body, upgrade="")
             task = asyncio.get_running_loop().create_task(self._ask(mirror.target, copied))
             self._running.add(task)
             task.add_done_callback(self._running.discard)
@@ -94,8 +94,10 @@ class RequestMirrors:
             async with asyncio.timeout(_TIMEOUT_S):
                 response = await self._upstream.ask(target, request)
                 if not isinstance(response.body, bytes):
-                    async with contextlib.aclosing(response.body) as body:
-                        async for _ in body:
+                    try:
+                        while await response.body.readany():
                             pass
+                    finally:
+                        response.body.release()
         except (OSError, ValueError) as error:
             log.debug("no response from a mirror", path=request.target, error=str(error))

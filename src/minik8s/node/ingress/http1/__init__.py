@@ -1,1 +1,1 @@
-"""HTTP/1 for the reverse proxy, in both directions. It does what a proxy needs, in a fraction of aiohttp's time."""
+"""HTTP/1 for the reverse proxy, in both directions. The library h11 parses and frames the messages."""

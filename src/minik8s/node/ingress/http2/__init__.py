@@ -1,1 +1,1 @@
-"""HTTP/2 for the reverse proxy, in both directions, on the frames and the flow control of `kit/rpc`."""
+"""HTTP/2 for the reverse proxy, in both directions. The library h2 handles frames, windows and header compression."""

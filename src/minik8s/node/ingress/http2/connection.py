@@ -1,146 +1,144 @@
-"""What the server's and the client's side of an HTTP/2 connection have in common: frames, windows and pings."""
+"""What both sides of an HTTP/2 connection have in common: passes input to h2, and its events to the streams."""
 
 import asyncio
-from typing import cast
+from typing import Protocol
+
+from h2 import events
+from h2.config import H2Configuration
+from h2.connection import ConnectionInputs, H2Connection, H2ConnectionStateMachine
+from h2.exceptions import ProtocolError
+from h2.settings import SettingCodes, Settings
 
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.rpc import frames
-from minik8s.kit.rpc.frame_reader import FrameReader
-from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
-from minik8s.kit.rpc.header_cache import HeaderDecoder
-from minik8s.kit.rpc.keepalive import KeepAlive
-from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.write_buffer import BufferedConnection, WriteBuffer
-from minik8s.node.ingress.http2.fields import Head, read
-from minik8s.node.ingress.http2.stream import WINDOW_BYTES, Http2Stream
+from minik8s.node.ingress.connection import OnClose, PeerConnection
+from minik8s.node.ingress.http2.fields import HEADERS_BYTES_MAX
 
 log = get_logger(__name__)
 
 STREAMS_MAX = 256
-_HEADERS_BYTES_MAX = 64 * 1024
-_CREDIT_BYTES = 1 << 30
-LIMITS = RpcLimits(
-    unsent_bytes_max=16 << 20,
-    preface_timeout_s=20.0,
-    ping_interval_min_s=1.0,
-    keepalive_s=60.0,
-    keepalive_timeout_s=20.0,
-)
+_STREAM_WINDOW_BYTES = 256 * 1024
+"""How many bytes of a stream the peer may send before they are read."""
+_CONNECTION_WINDOW_BYTES = 1 << 30
+"""The window of the connection is never the limit, so that a slow stream does not hold up the others."""
+_UNSENT_BYTES_MAX = 16 << 20
+"""Streams wait for the peer. So more output means that it sends pings or settings, and does not read the responses."""
+_TABLE_BYTES_MAX = 64 * 1024
 
 
-class Http2Connection(BufferedConnection):
-    """An HTTP/2 connection with its streams."""
+class StreamListener(Protocol):
+    """The part of a stream that its connection uses."""
 
-    def __init__(self) -> None:
-        self._transport: asyncio.Transport
-        self._keepalive: KeepAlive
-        self._loop = asyncio.get_running_loop()
-        self._decoder = HeaderDecoder(read, _HEADERS_BYTES_MAX)
-        self._frame_reader = FrameReader(_HEADERS_BYTES_MAX)
-        self._streams: dict[int, Http2Stream] = {}
-        self._last_stream_id = 0
-        """The newest stream that the peer has opened."""
-        self._credit = 0
-        self._is_leaving = False
-        """Whether no new streams are accepted."""
+    def on_event(self, event: events.Event) -> None:
+        """Handles an event of the stream."""
 
-    # Callbacks of the transport.
+    def fail(self, error: ConnectionError) -> None:
+        """Breaks the stream."""
+
+
+class Http2Connection(PeerConnection):
+    """An HTTP/2 connection with its streams. It is idle while it has none."""
+
+    def __init__(self, idle_s: float, on_close: OnClose, *, is_client: bool) -> None:
+        super().__init__(idle_s, on_close)
+        self.h2 = _GracefulConnection(is_client=is_client)
+        self.window_changed = asyncio.Event()
+        self._streams: dict[int, StreamListener] = {}
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)  # uvloop's transports only have the methods, not the type
-        self.write_buffer = WriteBuffer(self._transport, LIMITS.unsent_bytes_max)
-        self._keepalive = KeepAlive(
-            LIMITS, self.write_buffer, self._transport.abort, matters=lambda: bool(self._streams)
-        )
+        super().connection_made(transport)
+        self._set_timer(self.shut_down)
+        self.h2.initiate_connection()
+        self.send_frames()
 
     def connection_lost(self, error: Exception | None) -> None:
-        self._is_leaving = True
-        self._keepalive.end()
-        for stream in list(self._streams.values()):
-            stream.fail(f"the connection was closed: {error}" if error else "the connection was closed")
+        super().connection_lost(error)
+        self._fail_streams(f"the connection was closed: {error}" if error else "the connection was closed")
 
     def data_received(self, data: bytes) -> None:
-        self._keepalive.heard_s = self._loop.time()
+        if not self.is_open:
+            return
         try:
-            for kind, flags, stream_id, payload in self._frame_reader.feed(data):
-                if kind == frames.DATA:
-                    self._on_data(stream_id, flags, payload)
-                elif kind == frames.HEADERS:
-                    self._on_headers(stream_id, self._decoder.decode(payload), is_last=bool(flags & frames.END_STREAM))
-                else:
-                    self._on_control(kind, stream_id, flags, payload)
-        except ConnectionFault as fault:
-            log.info("the peer broke HTTP/2", why=fault.why)
-            self.write_buffer.send(frames.goaway(self._last_stream_id, fault.code, fault.why))
-            self._leave()
+            received = self.h2.receive_data(data)
+        except ProtocolError as error:
+            log.info("the peer broke HTTP/2", why=f"{error!s:.200}")
+            self.send_frames()
+            self._disconnect()
+            self._fail_streams("the peer broke HTTP/2")
+            return
+        for event in received:
+            self._on_event(event)
+        if self.h2.inbound_flow_control_window < _CONNECTION_WINDOW_BYTES // 2:
+            self.h2.increment_flow_control_window(_CONNECTION_WINDOW_BYTES)
+        self.send_frames()
+        if self.is_open and self._transport.get_write_buffer_size() > _UNSENT_BYTES_MAX:
+            self.abort()
 
-    def _on_headers(self, stream_id: int, head: Head, *, is_last: bool) -> None:
-        raise NotImplementedError
+    def send_frames(self) -> None:
+        """Sends what h2 has prepared."""
+        self.send(self.h2.data_to_send())
 
-    def _on_data(self, stream_id: int, flags: int, payload: bytes) -> None:
-        size = len(payload)
-        self._credit += size
-        if self._credit >= _CREDIT_BYTES:
-            self.write_buffer.send(frames.window_update(0, self._credit))
-            self._credit = 0
-        stream = self._streams.get(stream_id)
-        if stream is None or stream.has_received_all:
-            return  # It has ended meanwhile.
-        is_valid = stream.on_data(frames.unpadded(payload, flags), size)
-        if is_valid and flags & frames.END_STREAM:
-            is_valid = stream.on_end()
-        if not is_valid:
-            stream.reset(ErrorCode.PROTOCOL_ERROR)
+    def shut_down(self) -> None:
+        if not self._is_leaving:
+            self._is_leaving = True
+            self.h2.close_connection()
+            self.send_frames()
+        if not self._streams:
+            self._disconnect()
 
-    def _on_control(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
-        match kind:
-            case frames.SETTINGS if not flags & frames.ACK:
-                values = frames.parse_settings(payload)
-                self.write_buffer.reply(frames.frame(frames.SETTINGS, frames.ACK, 0))
-                self.write_buffer.on_settings(values, self._streams.values())
-                self._on_settings(values)
-            case frames.WINDOW_UPDATE:
-                self.write_buffer.on_window_update(stream_id, payload, self._streams.get(stream_id))
-            case frames.RST_STREAM:
-                if stream := self._streams.get(stream_id):
-                    stream.fail(f"the peer reset the stream with code {int.from_bytes(payload, 'big')}")
-            case frames.PING if not flags & frames.ACK:
-                if len(payload) != 8:
-                    raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a PING of a length other than 8")
-                self._keepalive.on_ping()
-                self.write_buffer.pong(payload)
-            case frames.PUSH_PROMISE:
-                raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "an unexpected push")
-            case frames.GOAWAY:
-                self._on_goaway(int.from_bytes(payload[:4], "big") & frames.WINDOW_MAX)
+    def add_stream(self, stream_id: int, stream: StreamListener) -> None:
+        """Adds a new stream."""
+        self._streams[stream_id] = stream
+        self._set_timer(None)
 
-    def _on_settings(self, values: dict[int, int]) -> None:
-        """Handles the peer's settings."""
+    def remove_stream(self, stream_id: int) -> None:
+        """Removes a stream that its owner has released."""
+        del self._streams[stream_id]
+        if not self._streams:
+            self._set_timer(self.shut_down)
+            if self._is_leaving:
+                self._disconnect()
 
-    def _on_goaway(self, last_stream_id: int) -> None:
-        self._is_leaving = True
-        self._leave_if_idle()
+    def _on_event(self, event: events.Event) -> None:
+        if isinstance(event, events.WindowUpdated):
+            self.window_changed.set()
+        elif isinstance(event, events.RemoteSettingsChanged):
+            self.window_changed.set()
+            if self.h2.encoder.header_table_size > _TABLE_BYTES_MAX:
+                self.h2.encoder.header_table_size = _TABLE_BYTES_MAX
+        elif isinstance(event, events.ConnectionTerminated):
+            self._is_leaving = True  # So `shut_down` sends no GOAWAY in return.
+            self.shut_down()
+        elif stream := self._streams.get(getattr(event, "stream_id", 0)):
+            stream.on_event(event)
 
-    # For streams.
+    def _fail_streams(self, why: str) -> None:
+        for stream in tuple(self._streams.values()):
+            stream.fail(ConnectionResetError(why))
 
-    def remove_stream(self, stream: Http2Stream) -> None:
-        """Removes a stream that has ended."""
-        if self._streams.pop(stream.stream_id, None):
-            self.write_buffer.remove_stream(stream.stream_id)
-            self._leave_if_idle()
 
-    # Internal methods.
+class _GracefulConnection(H2Connection):
+    """A connection whose open streams go on after GOAWAY, as RFC 9113 §6.8 intends. h2 alone ends them."""
 
-    def _greet(self, settings: dict[int, int]) -> bytes:
-        """Returns the frames that begin a connection."""
-        settings |= {frames.INITIAL_WINDOW_SIZE: WINDOW_BYTES, frames.MAX_HEADER_LIST_SIZE: _HEADERS_BYTES_MAX}
-        return frames.settings(settings) + frames.window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
+    MAX_CLOSED_STREAMS = 4096  # How many h2 remembers; its default takes megabytes for each connection.
 
-    def _leave_if_idle(self) -> None:
-        if self._is_leaving and not self._streams and not self._transport.is_closing():
-            self._loop.call_soon(self._leave)
+    def __init__(self, *, is_client: bool) -> None:
+        super().__init__(H2Configuration(is_client, validate_inbound_headers=False, validate_outbound_headers=False))
+        self.state_machine = _GracefulStates()
+        settings = {
+            SettingCodes.ENABLE_PUSH: 0,
+            SettingCodes.MAX_CONCURRENT_STREAMS: STREAMS_MAX,
+            SettingCodes.INITIAL_WINDOW_SIZE: _STREAM_WINDOW_BYTES,
+            SettingCodes.MAX_HEADER_LIST_SIZE: HEADERS_BYTES_MAX,
+        }
+        self.local_settings = Settings(is_client, settings)
+        # A block that is not decoded to its end makes all later ones unreadable.
+        self.decoder.max_header_list_size = 4 * HEADERS_BYTES_MAX
 
-    def _leave(self) -> None:
-        self._is_leaving = True
-        self.write_buffer.flush()
-        self._transport.close()
+    def clear_outbound_data_buffer(self) -> None:
+        """Keeps the output, which h2 discards when it receives GOAWAY."""
+
+
+class _GracefulStates(H2ConnectionStateMachine):
+    def process_input(self, input_: ConnectionInputs) -> list[events.Event]:
+        is_goaway = input_ in (ConnectionInputs.SEND_GOAWAY, ConnectionInputs.RECV_GOAWAY)
+        return [] if is_goaway else super().process_input(input_)

@@ -1,0 +1,77 @@
+"""Clients and backends that send whatever a test wants, and a proxy that only forwards between them."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+from minik8s.node.ingress.backends import Endpoint
+from minik8s.node.ingress.exchange import ClientRequest, ProxyResponse, refusal
+from minik8s.node.ingress.forwarding import forward, request_for
+from minik8s.node.ingress.server import listen_at, serving
+from minik8s.node.ingress.upstream import Target, Upstream
+
+IP = "127.79.0.1"
+OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+
+Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+
+
+@contextlib.asynccontextmanager
+async def forwarding(*endpoints: Endpoint, **options: Any) -> AsyncIterator[int]:
+    """The port of a proxy that sends all requests to these endpoints. Fails if the proxy leaves an error unhandled."""
+    target, errors = Target(endpoints, **options), []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
+
+    async def serve(client: ClientRequest) -> ProxyResponse:
+        try:
+            client.authority()
+        except ValueError:
+            return refusal(400)
+        try:
+            return await forward(client, upstream, target, request_for(client, "h", client.target))
+        except Exception as error:
+            errors.append({"exception": error})
+            raise
+
+    listener = listen_at((IP, 0))
+    async with contextlib.aclosing(Upstream()) as upstream, serving(serve, {listener: None}):
+        yield listener.getsockname()[1]
+    assert errors == []
+
+
+@contextlib.asynccontextmanager
+async def backend(handle: Handler) -> AsyncIterator[Endpoint]:
+    """A server that calls `handle` for each connection, and closes it afterwards."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer), contextlib.suppress(OSError, EOFError, asyncio.CancelledError):
+            await handle(reader, writer)
+
+    with contextlib.closing(await asyncio.start_server(serve, IP, 0)) as server:
+        yield Endpoint(*server.sockets[0].getsockname())
+
+
+@contextlib.asynccontextmanager
+async def connection(port: int) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
+    reader, writer = await asyncio.open_connection(IP, port)
+    try:
+        yield reader, writer
+    finally:
+        writer.transport.abort()
+
+
+async def exchange(port: int, data: bytes) -> bytes:
+    """All that the proxy sends in response, until it closes the connection."""
+    async with connection(port) as (reader, writer):
+        writer.write(data)
+        return await reader.read()
+
+
+def request(method: str = "GET", path: str = "/", *lines: str) -> bytes:
+    """The head of a request that ends its connection."""
+    return "\r\n".join([f"{method} {path} HTTP/1.1", "Host: h", "Connection: close", *lines, "", ""]).encode()
+
+
+async def head(reader: asyncio.StreamReader) -> bytes:
+    return await reader.readuntil(b"\r\n\r\n")
