@@ -1,5 +1,6 @@
 """Header blocks, whatever the peer's table holds."""
 
+from minik8s.kit.rpc import frames
 from tests.kit.rpc.peer import run
 
 
@@ -15,5 +16,15 @@ def test_headers_are_understood_whatever_the_table_holds():
             first = await peer.fields(stream_id)
             last = first if "grpc-status" in first else await peer.fields(stream_id)
             assert last["grpc-status"] == ("11" if number % 2 else "0")
+
+    run(scenario)
+
+
+def test_a_smaller_table_of_the_peer_is_confirmed():
+    async def scenario(peer, methods):
+        peer.decoder.max_allowed_table_size = 100  # The decoder then fails without an update of the size.
+        peer.send(frames.settings({frames.HEADER_TABLE_SIZE: 100}), peer.headers(1), peer.message(1))
+        assert (await peer.fields(1))[":status"] == "200"
+        assert (await peer.fields(1))["grpc-status"] == "0"
 
     run(scenario)

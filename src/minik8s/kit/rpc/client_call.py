@@ -62,7 +62,7 @@ class ClientCall:
         self._ending: RpcError | None = None
         """The status of the call, including OK; None while it is running."""
         # Sent at once, as stream IDs must arrive in order. The first message goes out in the same write.
-        self._write_buffer.send(frames.header_frames(0, stream_id, block))
+        self._write_buffer.send(self._write_buffer.header_frames(0, stream_id, block))
 
     # Methods for callers.
 

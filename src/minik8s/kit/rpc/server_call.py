@@ -164,14 +164,14 @@ class ServerCall:
                 # A failure without messages is sent as a single header block.
                 self._ending = headers.INITIAL + self._ending
             else:
-                parts.append(frames.header_frames(0, self.stream_id, headers.INITIAL))
+                parts.append(self._write_buffer.header_frames(0, self.stream_id, headers.INITIAL))
         if self._pending:
             cut, self._sent = self._write_buffer.cut(self, self._pending, self._sent)
             parts += cut
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0
         if self._ending and not self._pending:
-            parts.append(frames.header_frames(frames.END_STREAM, self.stream_id, self._ending))
+            parts.append(self._write_buffer.header_frames(frames.END_STREAM, self.stream_id, self._ending))
             if not self.is_half_closed:
                 # As in RFC 9113 §8.1: the response is complete, so the rest of the request is not needed.
                 parts.append(frames.rst_stream(self.stream_id, frames.ErrorCode.NO_ERROR))

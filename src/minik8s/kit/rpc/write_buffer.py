@@ -9,6 +9,8 @@ from minik8s.kit.rpc.frames import ConnectionFault, ErrorCode
 
 _FLUSH_BYTES = 256 * 1024
 _PONG_DELAY_S = 0.005
+_TABLE_BYTES_DEFAULT = 4096
+_EMPTY_TABLE = b"\x20"  # An update of the size of the header table to 0 (RFC 7541 §6.3).
 
 
 class Sender(Protocol):
@@ -41,6 +43,7 @@ class WriteBuffer:
         self._gathered_bytes = 0
         self._flush_is_due = False
         self._pong_is_due = False
+        self._table_update = b""
         self._held: dict[int, Sender] = {}
 
     def send(self, data: bytes) -> None:
@@ -78,6 +81,11 @@ class WriteBuffer:
         self._gathered.clear()
         self._gathered_bytes = 0
 
+    def header_frames(self, flags: int, stream_id: int, block: bytes) -> bytes:
+        """Returns the frames of the header block that is sent next."""
+        update, self._table_update = self._table_update, b""
+        return frames.header_frames(flags, stream_id, update + block)
+
     def cut(self, call: Sender, data: bytes, start: int, last_flags: int = 0) -> tuple[list[bytes], int]:
         """Returns the DATA frames that can be sent now for `data` from `start`, and the position of the rest.
 
@@ -100,6 +108,8 @@ class WriteBuffer:
 
     def on_settings(self, values: Mapping[int, int], calls: Iterable[Sender]) -> None:
         """Applies the peer's settings. Raises ConnectionFault."""
+        if values.get(frames.HEADER_TABLE_SIZE, _TABLE_BYTES_DEFAULT) < _TABLE_BYTES_DEFAULT:
+            self._table_update = _EMPTY_TABLE  # Our blocks use no table, but the peer waits for the update.
         if (window := values.get(frames.INITIAL_WINDOW_SIZE)) is not None:
             if window > frames.WINDOW_MAX:
                 raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window above 2^31-1")
