@@ -14,9 +14,13 @@ _LENGTH = re.compile(rb"\r\ncontent-length:[ \t]*([0-9]+)[ \t]*(?=\r\n)", re.IGN
 
 
 def accept_repeated_lengths(connector: aiohttp.BaseConnector) -> None:
-    """Changes how the connections of a connector read responses."""
-    inner: Any = connector  # There is no public way to replace the protocol of connections.
-    inner._factory = partial(_LengthsMerged, loop=inner._loop)
+    """Changes how the connections of a connector read responses.
+
+    There is no public way to do so. An aiohttp without these private names stays as it is, and refuses such responses.
+    """
+    inner: Any = connector
+    if hasattr(inner, "_factory") and hasattr(inner, "_loop") and hasattr(ResponseHandler(inner._loop), "_payload"):
+        inner._factory = partial(_LengthsMerged, loop=inner._loop)
 
 
 def without_repeated_length(data: bytes) -> bytes:
