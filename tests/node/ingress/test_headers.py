@@ -11,6 +11,8 @@ def test_a_backend_hears_of_the_client_from_us_alone():
         ("Accept", "b"),
         ("X-Forwarded-For", "6.6.6.6"),
         ("X_Forwarded_For", "6.6.6.6"),
+        ("X-Real_IP", "6.6.6.6"),
+        ("user_id", "7"),
         ("Connection", "close, X-Secret"),
         ("X-Secret", "1"),
         ("Proxy", "http://evil"),
@@ -19,7 +21,8 @@ def test_a_backend_hears_of_the_client_from_us_alone():
     assert sent.getall("Accept") == ["a", "b"]
     assert (sent["X-Forwarded-For"], sent["X-Original-Forwarded-For"]) == ("1.2.3.4", "6.6.6.6")
     assert (sent["X-Forwarded-Proto"], sent["X-Forwarded-Port"]) == ("https", "443")
-    assert not {"Connection", "X-Secret", "Proxy", "X_Forwarded_For"} & set(sent)
+    assert not {"Connection", "X-Secret", "Proxy", "X_Forwarded_For", "X-Real_IP"} & set(sent)
+    assert sent["user_id"] == "7"
 
 
 @pytest.mark.parametrize(

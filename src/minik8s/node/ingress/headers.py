@@ -12,6 +12,14 @@ _HOP_BY_HOP = "connection keep-alive proxy-authenticate proxy-authorization prox
 _DROPPED = frozenset([*_HOP_BY_HOP.split(), "transfer-encoding"])
 # `host` and `expect` are set again; CGI programs would get `proxy` as the variable HTTP_PROXY.
 _DROPPED_OF_REQUESTS = _DROPPED | {"host", "expect", "proxy"}
+_FORWARDED = "for host port proto scheme prefix"
+OWN_HEADERS = frozenset(
+    [
+        *(f"x-forwarded-{name}" for name in _FORWARDED.split()),
+        *("x-original-forwarded-for", "x-real-ip", "x-scheme", "content-length", "transfer-encoding"),
+    ]
+)
+"""What only the proxy tells a backend. CGI and WSGI take `X_Real_IP` for `X-Real-IP`, so such spellings are removed."""
 _IS_AUTHORITY = re.compile(r"([a-z0-9_-][a-z0-9._-]{0,252}|\[[0-9a-f:.]{2,45}\])(?::[0-9]{1,5})?", re.ASCII)
 _CONNECTION_LENGTH = len("connection")
 _NONE: frozenset[str] = frozenset()
@@ -34,8 +42,8 @@ def to_backend(headers: Fields, *, client: str, authority: str, scheme: str, por
     sent: CIMultiDict[str] = CIMultiDict()
     for name, value in headers:
         lower = name.lower()
-        # CGI and WSGI treat `X_Forwarded_For` as `X-Forwarded-For`: as in nginx, names with `_` are removed.
-        if lower not in _DROPPED_OF_REQUESTS and lower not in own and "_" not in lower:
+        is_disguised = "_" in lower and lower.replace("_", "-") in OWN_HEADERS
+        if lower not in _DROPPED_OF_REQUESTS and lower not in own and not is_disguised:
             sent.add(name, value)
     if claimed := sent.popall("X-Forwarded-For", None):
         sent["X-Original-Forwarded-For"] = ", ".join(claimed)

@@ -151,6 +151,7 @@ async def test_nginx_answers_as_the_built_in_proxy() -> None:
         [(address, _)] = world.table.items()
         proxy, ports = GatewayProxy(lambda: world.table, upstream), (free_port(IP), free_port(IP))
         sent = {"X-Gone": "1", "X-Forwarded-For": "1.2.3.4", "Proxy": "x", "X_Under": "1", "X-Kept": "1"}
+        sent |= {"X_Gone": "1", "X-Real_IP": "1.2.3.4"}
         async with (
             nginx_serving(world, ports[0]),
             serving(lambda client: proxy.serve(address, client), {listen_at((IP, ports[1])): None}),

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.node.ingress.gateway.conditions import Verdict
-from minik8s.node.ingress.gateway.hostnames import served
+from minik8s.node.ingress.gateway.hostnames import common, served
 from minik8s.node.ingress.gateway.kinds import GROUP, ParentReference
 from minik8s.node.ingress.gateway.listeners import ListenerState
 
@@ -13,7 +13,8 @@ Labels = Mapping[str, Mapping[str, str]]
 """The labels of all namespaces."""
 
 _ACCEPTED = Verdict(True, "Accepted", "The route is attached")
-
+_CONFLICT = Verdict(False, "HostnameConflict", "Of an HTTPRoute and a GRPCRoute for one host, the older applies")
+_RIVALS = {"HTTPRoute": "GRPCRoute", "GRPCRoute": "HTTPRoute"}
 
 ParentKey = tuple[str, str]
 """The kind and key of a Gateway or ListenerSet."""
@@ -45,7 +46,7 @@ def attach(
 ) -> tuple[list[tuple[ListenerState, list[str]]], Verdict]:
     """Returns the listeners to which a route attaches, each with the hostnames it serves, and the verdict.
 
-    `parent` is the one that `reference` names.
+    `parent` is the one that `reference` names. Its listeners already have all older routes.
     """
     if parent.refusal:
         return [], Verdict(False, "NoMatchingParent", f"The ListenerSet is not served: {parent.refusal}")
@@ -67,4 +68,10 @@ def attach(
     attached = [(state, names) for state in allowed if (names := served(state.listener.hostname, hostnames))]
     if not attached:
         return [], Verdict(False, "NoMatchingListenerHostname", "No listener has a hostname of the route")
-    return attached, _ACCEPTED
+    free = [(state, names) for state, names in attached if not _has_rival(state, kind, names)]
+    return free, _ACCEPTED if free else _CONFLICT
+
+
+def _has_rival(state: ListenerState, kind: str, names: Sequence[str]) -> bool:
+    taken = state.hostnames.get(_RIVALS.get(kind, ""), ())
+    return any(common(name, other) is not None for other in taken for name in names)

@@ -1,5 +1,6 @@
 """The filters of routes: changed headers, redirects, rewritten URLs, mirrored requests and CORS. Pure."""
 
+from collections.abc import Iterable
 from urllib.parse import quote, unquote
 
 import msgspec
@@ -40,11 +41,26 @@ def modify(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
     for each in modifier.set or ():
         headers[each.name] = each.value
     for each in modifier.add or ():
-        # One line with all values, as some programs only read the first line.
-        values = [*headers.popall(each.name, ()), each.value]
-        headers[each.name] = ",".join(values)
+        if each.name.lower() == "set-cookie":  # Its values cannot be joined (RFC 9110 §5.3).
+            headers.add(each.name, each.value)
+        else:
+            _append(headers, each.name, each.value)
     for name in modifier.remove or ():
         headers.popall(name, None)
+
+
+def modify_request(headers: CIMultiDict[str], modifier: HeaderModifier | None) -> None:
+    """Changes the headers of a request. CGI and WSGI take `X_User` for `X-User`, so a change removes both."""
+    if modifier is not None:
+        changed = {name.lower() for name in (*(each.name for each in modifier.set or ()), *(modifier.remove or ()))}
+        for name in [name for name in headers if "_" in name and name.lower().replace("_", "-") in changed]:
+            headers.popall(name, None)
+        modify(headers, modifier)
+
+
+def _append(headers: CIMultiDict[str], name: str, value: str) -> None:
+    """Adds a value to the line of a header, as some programs only read the first line."""
+    headers[name] = ",".join([*headers.popall(name, ()), value])
 
 
 def location(redirect: RequestRedirect, *, scheme: str, host: str, port: int, target: str, prefix: str) -> str:
@@ -77,22 +93,34 @@ def _after(path: str, prefix: str) -> str:
     return "" if unquote(path) == prefix else quote(unquote(path)[len(prefix) :], safe=_SAFE)
 
 
-def cors_headers(cors: CorsFilter, request: CIMultiDict[str], *, is_preflight: bool) -> dict[str, str]:
-    """Returns the headers that allow a page to use a response; none if its origin may not."""
+def add_cors_headers(cors: CorsFilter, request: CIMultiDict[str], response: CIMultiDict[str]) -> None:
+    """Adds the headers of CORS to those of a backend's response."""
+    headers = cors_headers(cors, request, is_preflight=False, names=response)
+    varying = ",".join(response.getall("Vary", ())).replace(" ", "").lower().split(",")
+    if headers.pop("Vary", "") and not {"origin", "*"} & set(varying):
+        _append(response, "Vary", "Origin")
+    response.update(headers)
+
+
+def cors_headers(
+    cors: CorsFilter, request: CIMultiDict[str], *, is_preflight: bool, names: Iterable[str] = ()
+) -> dict[str, str]:
+    """Returns the headers that allow a page to use a response with these header `names`; none if it may not."""
     origin = request.get("Origin", "")
     if not any(_is_origin(origin, allowed) for allowed in cors.allowOrigins):
         return {}
     is_open = cors.allowOrigins == ("*",) and not cors.allowCredentials
+    # In responses to requests with credentials, `*` has no special meaning.
+    exposed = dict.fromkeys(names) if "*" in cors.exposeHeaders and cors.allowCredentials else cors.exposeHeaders
     headers = {
         "Access-Control-Allow-Origin": "*" if is_open else origin,
         "Vary": "" if is_open else "Origin",
         "Access-Control-Allow-Credentials": "true" if cors.allowCredentials else "",
-        "Access-Control-Expose-Headers": ", ".join(cors.exposeHeaders),
+        "Access-Control-Expose-Headers": ", ".join(exposed),
     }
     if is_preflight:
 
         def allowed(values: tuple[str, ...], asked: str) -> str:
-            # In responses to requests with credentials, `*` has no special meaning.
             return request.get(asked, "") if values == ("*",) and cors.allowCredentials else ", ".join(values)
 
         headers["Access-Control-Allow-Methods"] = allowed(cors.allowMethods, "Access-Control-Request-Method")
@@ -102,9 +130,13 @@ def cors_headers(cors: CorsFilter, request: CIMultiDict[str], *, is_preflight: b
 
 
 def _is_origin(origin: str, allowed: str) -> bool:
-    if "*" not in allowed:
-        return origin.lower() == allowed.lower()
-    before, _, after = allowed.lower().partition("*")
-    return (
-        len(origin) > len(before) + len(after) and origin.lower().startswith(before) and origin.lower().endswith(after)
-    )
+    origin = _without_default_port(origin.lower())
+    before, wildcard, after = _without_default_port(allowed.lower()).partition("*")
+    if not wildcard:
+        return origin == before
+    return len(origin) > len(before) + len(after) and origin.startswith(before) and origin.endswith(after)
+
+
+def _without_default_port(origin: str) -> str:
+    port = _PORTS.get(origin.partition(":")[0])
+    return origin.removesuffix(f":{port}") if port else origin

@@ -46,6 +46,8 @@ class ListenerState(msgspec.Struct):
     """The CA certificates (PEM) for the certificates of clients; "" if clients need none."""
     routes: set[str] = msgspec.field(default_factory=set)
     """The attached routes, as KIND NAMESPACE/NAME."""
+    hostnames: dict[str, set[str]] = msgspec.field(default_factory=dict)
+    """The hostnames of the attached routes, by their kind."""
 
     @property
     def mode(self) -> str:

@@ -50,10 +50,15 @@ class HttpMatch(msgspec.Struct, frozen=True):
     method: str = ""
     headers: tuple[ValueTest, ...] = ()
     query: tuple[ValueTest, ...] = ()
+    service: ValueTest | None = None
+    """The service of a gRPC call; None for any."""
+    rpc: ValueTest | None = None
+    """The method of a gRPC call; None for any."""
 
-    def precedence(self) -> tuple[int, int, bool, int, int]:
+    def precedence(self) -> tuple[int, ...]:
         """Returns a sort key by which the match that applies comes first."""
         return (
+            *(-len(test.value) if test else 0 for test in (self.service, self.rpc)),
             _PATH_ORDER.index(self.path_type),
             -len(self.path.path),
             not self.method,
@@ -63,7 +68,11 @@ class HttpMatch(msgspec.Struct, frozen=True):
 
     def accepts(self, request: RequestFacts) -> bool:
         """Returns whether a request fulfils all conditions."""
-        if self.path_type == "RegularExpression":
+        if self.service or self.rpc:
+            service, _, rpc = request.path[1:].partition("/")
+            if (self.service and not self.service.accepts(service)) or (self.rpc and not self.rpc.accepts(rpc)):
+                return False
+        elif self.path_type == "RegularExpression":
             if _pattern(self.path.path).fullmatch(request.path) is None:
                 return False
         elif not self.path.matches(request.path):
@@ -81,31 +90,28 @@ def compiled(match: HttpRouteMatch) -> HttpMatch:
     if is_regex := path.type == "RegularExpression":
         _pattern(path.value)
     rule = PathRule(path.value if is_regex else unquote(path.value), "Exact" if path.type == "Exact" else "Prefix")
-    return HttpMatch(rule, path.type, match.method, tests(match.headers), tests(match.queryParams))
+    return HttpMatch(rule, path.type, match.method, tests(match.headers), tests(match.queryParams, ignores_case=False))
 
 
 def compiled_grpc(match: GrpcRouteMatch) -> HttpMatch:
     """Returns a match of a GRPCRoute. A call is a POST request for /SERVICE/METHOD. Raises ValueError."""
     named = match.method or GrpcMethodMatch()
-    if named.type == "RegularExpression" or (named.method and not named.service):
-        is_regex = named.type == "RegularExpression"
-        method = named.method if is_regex else re2.escape(named.method)
-        pattern = f"/{named.service or '[^/]+'}/{method or '[^/]+'}"
-        _pattern(pattern)
-        return HttpMatch(PathRule(pattern), "RegularExpression", "POST", tests(match.headers))
-    type_ = "Exact" if named.method else "PathPrefix"
-    path = f"/{named.service}/{named.method}".rstrip("/") or "/"
-    return HttpMatch(PathRule(path, "Exact" if named.method else "Prefix"), type_, "POST", tests(match.headers))
+    service, rpc = (_test("", value, named.type) if value else None for value in (named.service, named.method))
+    return HttpMatch(PathRule("/"), method="POST", headers=tests(match.headers), service=service, rpc=rpc)
 
 
-def tests(matches: tuple[ValueMatch, ...] | None) -> tuple[ValueTest, ...]:
+def tests(matches: tuple[ValueMatch, ...] | None, *, ignores_case: bool = True) -> tuple[ValueTest, ...]:
     """Returns the conditions for headers or parameters. If a name is repeated, the first applies. Raises ValueError."""
     found: dict[str, ValueTest] = {}
     for match in matches or ():
-        if is_regex := match.type == "RegularExpression":
-            _pattern(match.value)
-        found.setdefault(match.name.lower(), ValueTest(match.name, match.value, is_regex))
+        found.setdefault(match.name.lower() if ignores_case else match.name, _test(match.name, match.value, match.type))
     return tuple(found.values())
+
+
+def _test(name: str, value: str, type_: str) -> ValueTest:
+    if is_regex := type_ == "RegularExpression":
+        _pattern(value)
+    return ValueTest(name, value, is_regex)
 
 
 def _joined(headers: CIMultiDict[str], name: str) -> str | None:

@@ -10,7 +10,14 @@ from multidict import CIMultiDict, MultiDict
 from minik8s.node.ingress.body import PAUSE_S
 from minik8s.node.ingress.exchange import ClientRequest, ProxyResponse, grpc_refusal, refusal
 from minik8s.node.ingress.forwarding import forward, request_for
-from minik8s.node.ingress.gateway.filters import cors_headers, location, modify, new_target
+from minik8s.node.ingress.gateway.filters import (
+    add_cors_headers,
+    cors_headers,
+    location,
+    modify,
+    modify_request,
+    new_target,
+)
 from minik8s.node.ingress.gateway.http_routes import RouteEntry, WeightedBackend
 from minik8s.node.ingress.gateway.matching import RequestFacts
 from minik8s.node.ingress.gateway.mirroring import RequestMirrors
@@ -88,7 +95,7 @@ class GatewayProxy:
         for filters in (backend.filters, rule.filters):
             modify(response.headers, filters.response_headers)
         if cors and "Origin" in client.headers:
-            response.headers.update(cors_headers(cors, client.headers, is_preflight=False))
+            add_cors_headers(cors, client.headers, response.headers)
         return response
 
     async def _forward(
@@ -105,7 +112,7 @@ class GatewayProxy:
         # A gRPC stream may pause for any time.
         request = request_for(client, authority, target, pause_s=None if client.is_grpc else PAUSE_S)
         for filters in (rule.filters, backend.filters):
-            modify(request.headers, filters.request_headers)
+            modify_request(request.headers, filters.request_headers)
         self._mirrors.send(mirrors, request, copies)
         limits_s = [limit_s for limit_s in (rule.request_timeout_s, rule.backend_timeout_s) if limit_s]
         limit_s = min(limits_s, default=0.0)

@@ -46,7 +46,7 @@ def ours(gateways: Iterable[GatewayResource], classes: Iterable[GatewayClass]) -
     """Returns the Gateways of this controller, the oldest first."""
     names = {each.metadata.name for each in classes if each.spec.controllerName == CONTROLLER}
     served = [gateway for gateway in gateways if gateway.spec.gatewayClassName in names]
-    return sorted(served, key=lambda each: (str(each.metadata.creationTimestamp or ""), key_of(each)))
+    return sorted(served, key=_age)
 
 
 def class_verdict(gateway_class: GatewayClass) -> Verdict:
@@ -64,7 +64,7 @@ def render(cluster: ClusterState) -> tuple[GatewayTable, StatusReports]:
     routes = {id(listener): _listen(table, state, listener) for state in states for listener in _listeners(state)}
     parents = {key: parent for state in states for key, parent in _parents(state).items()}
     reports = StatusReports()
-    for route in cluster.routes:
+    for route in sorted(cluster.routes, key=_age):
         kind = type(route).__name__
         namespace = route.metadata.namespace or ""
         reader = RouteReader(kind, namespace, cluster.backends, cluster.objects.grants, cluster.policies)
@@ -83,6 +83,7 @@ def render(cluster: ClusterState) -> tuple[GatewayTable, StatusReports]:
                 attached, verdict = [], Verdict(False, "UnsupportedValue", "; ".join(reader.unsupported))
             for state, names in attached:
                 state.routes.add(f"{kind} {key_of(route)}")
+                state.hostnames.setdefault(kind, set()).update(names)
                 for name in names:
                     routes[id(state)].hosts.setdefault(name, []).extend(entries)
             generation = route.metadata.generation
@@ -106,6 +107,11 @@ def render(cluster: ClusterState) -> tuple[GatewayTable, StatusReports]:
         reports.gateways[key_of(gateway_state.gateway)] = gateway_state.report()
         reports.listener_sets |= gateway_state.set_reports()
     return table, reports
+
+
+def _age(resource: GatewayResource | Route) -> tuple[str, str]:
+    """Returns a sort key by which the oldest object comes first."""
+    return str(resource.metadata.creationTimestamp or ""), key_of(resource)
 
 
 def _examine(gateway: GatewayResource, sets: list[ListenerSet], cluster: ClusterState) -> GatewayState:

@@ -7,6 +7,7 @@ name, the routing table itself is asked which rule applies, so nginx and the bui
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 from math import gcd, lcm
 
 import msgspec
@@ -18,6 +19,7 @@ from minik8s.node.ingress.gateway.hostnames import EVERY_HOST, names_for
 from minik8s.node.ingress.gateway.http_routes import HttpRule, RouteEntry, WeightedBackend
 from minik8s.node.ingress.gateway.kinds import HeaderModifier, RequestRedirect
 from minik8s.node.ingress.gateway.table import Address, ListenerRoutes, PortRoutes
+from minik8s.node.ingress.headers import OWN_HEADERS
 from minik8s.node.ingress.upstream import TRIES_MAX
 
 _ANY = "\0"  # stands for a part of a host or path that no route names
@@ -32,8 +34,17 @@ _OF_CONNECTIONS = frozenset(
 
 _PLAIN_NAME = re.compile(r"[\w.-]+", re.ASCII).fullmatch
 """Names of headers may also contain characters such as # and $, which have a meaning in a configuration."""
+_HYPHENS_MAX = 5
+
+
+def _disguises(name: str) -> dict[str, str]:
+    """Returns the spellings of a header with `_` in place of `-`, each with the value by which nginx removes it."""
+    spellings = product(*("-_" if character == "-" else character for character in name.lower()))
+    return dict.fromkeys(sorted(set(map("".join, spellings)) - {name.lower()}), "")
+
 
 _REQUEST_HEADERS = {
+    **{spelling: "" for name in sorted(OWN_HEADERS) for spelling in _disguises(name)},
     "Host": "$authority",
     "Connection": "$connection_option",
     "Upgrade": "$protocol",
@@ -68,6 +79,9 @@ default_type text/plain;
 server_names_hash_bucket_size 512;
 map_hash_bucket_size 512;
 variables_hash_max_size 4096;
+proxy_headers_hash_max_size 4096;
+proxy_headers_hash_bucket_size 512;
+underscores_in_headers on;
 client_max_body_size 0;
 client_header_buffer_size 8k;
 large_client_header_buffers 8 8k;
@@ -267,7 +281,10 @@ def _headers(filters: Filters) -> list[str]:
     if filters.rewrite and filters.rewrite.hostname:
         request["Host"] = filters.rewrite.hostname
     for name, value in _changes(filters.request_headers):
+        if name.count("-") > _HYPHENS_MAX:
+            raise Unsupported(f"changes of the header {name}")
         request = {each: kept for each, kept in request.items() if each.lower() != name.lower()} | {name: _value(value)}
+        request = _disguises(name) | request
     if filters.request_headers and filters.request_headers.add:
         raise Unsupported("headers that are added to those of requests")
     lines = [f"proxy_set_header {name} {_quoted(value)};" for name, value in request.items()]

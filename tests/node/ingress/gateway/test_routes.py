@@ -1,0 +1,85 @@
+"""Rules of the Gateway API for routes and filters that its conformance tests leave out."""
+
+import msgspec
+import pytest
+from multidict import CIMultiDict
+
+from minik8s.node.ingress.gateway.filters import modify, modify_request
+from minik8s.node.ingress.gateway.kinds import GRPCRoute, HeaderModifier
+from tests.node.ingress.gateway.world import Document, World, gateway, listener, made, match, route, rule
+
+FRONT = gateway("front", listener())
+
+
+def grpc_route(hosts: tuple[str, ...] = (), created: int = 1, **methods: Document) -> GRPCRoute:
+    """A route with a rule for each Service."""
+    rules = [rule({"method": method}, to=service) for service, method in methods.items()]
+    spec = {"parentRefs": [{"name": "front"}], "hostnames": hosts, "rules": rules}
+    return made("GRPCRoute", "g", spec, created=created)
+
+
+def cors_world(answers: dict[str, str], **cors: object) -> World:
+    return World(FRONT, route("r", rule(to="v1", filters=[{"type": "CORS", "cors": cors}])), answers=answers)
+
+
+def test_the_service_of_a_call_counts_before_its_method():
+    world = World(FRONT, grpc_route(v1={"method": "GetAllOfThem"}, v2={"service": "s"}))
+    assert [world.ask(path, method="POST") for path in ("/s/GetAllOfThem", "/t/GetAllOfThem")] == ["v2", "v1"]
+
+
+def test_service_and_method_are_expressions_of_their_own():
+    world = World(FRONT, grpc_route(v1={"type": "RegularExpression", "service": "^s$", "method": "Get|List"}))
+    assert [world.ask(path, method="POST") for path in ("/s/Get", "/s/List", "/t/List")] == ["v1", "v1", 404]
+
+
+@pytest.mark.parametrize(
+    ("host", "created", "accepted"),
+    [("a.example", 3, ["httproutes/r"]), ("*.example", 1, ["grpcroutes/g"]), ("b.example", 3, None)],
+)
+def test_of_an_httproute_and_a_grpcroute_for_one_host_the_older_is_accepted(host, created, accepted):
+    http = route("r", rule(to="v1"), hosts=["a.example"], created=2)
+    world = World(FRONT, http, grpc_route((host,), created, v2={"service": "s"}))
+    for name in ("httproutes/r", "grpcroutes/g"):
+        expected = "True Accepted" if accepted is None or name in accepted else "False HostnameConflict"
+        assert world.reason(name, "Accepted") == expected
+    assert world.ask("/s/Get", "a.example", method="POST") == ("v2" if created == 1 else "v1")
+
+
+def test_names_of_parameters_are_compared_exactly():
+    world = World(FRONT, route("r", rule(match(query="id=1&ID=2"), to="v1")))
+    assert [world.ask(path) for path in ("/?id=1", "/?id=1&ID=2")] == [404, "v1"]
+
+
+def test_an_added_cookie_is_a_header_of_its_own():
+    headers = CIMultiDict([("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")])
+    modify(headers, msgspec.convert({"add": [{"name": "set-cookie", "value": "c=3"}]}, HeaderModifier))
+    assert headers.getall("Set-Cookie") == ["a=1", "b=2", "c=3"]
+
+
+def test_a_client_cannot_get_around_a_filter_with_underscores():
+    headers = CIMultiDict(X_User="admin", X_Role="admin", X_Other="1")
+    modifier = {"set": [{"name": "X-User", "value": "guest"}], "remove": ["x-role"]}
+    modify_request(headers, msgspec.convert(modifier, HeaderModifier))
+    assert dict(headers) == {"X_Other": "1", "X-User": "guest"}
+
+
+@pytest.mark.parametrize(("vary", "expected"), [("Cookie", "Cookie,Origin"), ("Cookie, origin", "Cookie, origin")])
+def test_cors_adds_to_vary(vary: str, expected: str):
+    world = cors_world({"Vary": vary}, allowOrigins=["https://a.example"])
+    assert world.response(Origin="https://a.example").headers["Vary"] == expected
+
+
+@pytest.mark.parametrize(
+    ("allowed", "is_allowed"),
+    [("https://a.example:443", True), ("https://*.example:443", True), ("https://a.example:80", False)],
+)
+def test_an_origin_without_a_port_has_the_default_one(allowed: str, is_allowed: bool):
+    response = cors_world({}, allowOrigins=[allowed]).response(Origin="https://a.example")
+    assert ("Access-Control-Allow-Origin" in response.headers) == is_allowed
+
+
+@pytest.mark.parametrize(("has_credentials", "expected"), [(False, "*"), (True, "X-A, X-B")])
+def test_with_credentials_all_exposed_headers_are_named(has_credentials: bool, expected: str):
+    cors = {"allowOrigins": ["*"], "exposeHeaders": ["*"], "allowCredentials": has_credentials}
+    response = cors_world({"X-A": "1", "X-B": "2"}, **cors).response(Origin="https://a.example")
+    assert response.headers["Access-Control-Expose-Headers"] == expected
