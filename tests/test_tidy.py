@@ -33,10 +33,12 @@ ALLOWED = {
     "why": {"control", "kubectl", "client", "api", "kit"},
     "timeline": {"cluster", "api", "kit"},
     "ui": {"timeline", "cluster", "api", "kit"},
-    "sweep": {"testing", "timeline", "cluster", "kubectl", "api", "kit"},
+    "install": {"cluster", "kubectl", "node", "api", "kit"},
+    "sweep": {"testing", "install", "timeline", "cluster", "kubectl", "api", "kit"},
     "cli": {
         "sweep",
         "testing",
+        "install",
         "why",
         "ui",
         "timeline",
@@ -50,7 +52,7 @@ ALLOWED = {
         "kit",
         "wire",
     },
-    "testing": {"ui", "timeline", "cluster", "kubectl", "api", "kit"},
+    "testing": {"install", "ui", "timeline", "cluster", "kubectl", "api", "kit"},
 }
 # Siblings that meet only at the API or at CRI, never by import.
 STRANGERS = {
@@ -85,6 +87,10 @@ ORDER = {
     "control/scheduler": """
         affinity pod_info config devices * plugins queueing_hints extenders profile volume_binder device_binder
         node_results scheduling_attempts scheduler
+    """,
+    "install": """
+        errors objects rendering cert_manager containers installation project discovery
+        applying enter_sandbox sandbox_process sandbox pod_files local_pod running
     """,
     "kit": "linux data time crypto net process rootless rpc spdy",
     "kubectl": """
@@ -311,10 +317,11 @@ def test_time_and_chance_come_in_through_the_constructor():
         f"{place}:{line}: take a kit.clock.Clock or a random.Random instead of importing {name}"
         for place, tree in modules()
         for name, line in imports(tree)
-        if name in banned and not place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/"))
+        if name in banned
+        and not place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "install/"))
     ]
     for place, tree in modules():
-        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/")):
+        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "install/")):
             continue
         if not re.search(r"\b(random|os)\.", (PACKAGE / place).read_text()):
             continue

@@ -5,7 +5,7 @@ import json
 import re
 import subprocess
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from threading import Thread
@@ -17,6 +17,7 @@ from minik8s.cluster.records.cluster import Cluster as Record
 from minik8s.kit.data import ids
 from minik8s.kit.process.python import PYTHON
 from minik8s.testing import kubectl_fork_server
+from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 from minik8s.testing.report import describe
 from minik8s.testing.wait_conditions import describe_actual_state, wait_flags
 
@@ -91,18 +92,59 @@ class ClusterHandle:
 
         If a folder contains a kustomization, its resources are applied.
         """
-        from minik8s.kubectl.kustomize.build import KUSTOMIZATIONS  # loads much that few tests need
+        from minik8s.install import applying, rendering  # loads much that few tests need
 
-        source = "--kustomize" if any((Path(path) / name).is_file() for name in KUSTOMIZATIONS) else "--filename"
-        applied = self.kubectl("apply", "--server-side", source, path, "--output=name").split()
+        text = applying.as_text(rendering.render(Path(path))) if rendering.is_kustomization(Path(path)) else ""
+        line = ("apply", "--server-side", "--filename", "-" if text else path, "--output=name")
+        applied = self.kubectl(*line, stdin=text).split()
         names = [name for name in applied if name.startswith("customresourcedefinition")]
-        for name in names:
-            self.wait(name, "Established")
-            spec = json.loads(self.kubectl("get", name, "--output=json"))["spec"]
+        self.wait_until_served(definitions := [name.partition("/")[2] for name in names])
+        return definitions
+
+    def wait_until_served(self, definitions: Sequence[str]) -> None:
+        """Wait until every API server serves the kinds of the CustomResourceDefinitions with these names."""
+        for name in definitions:
+            self.wait(f"customresourcedefinition/{name}", "Established")
+            spec = self._api.get(f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}", _SERVED_S)["spec"]
             for version in spec["versions"]:
                 if version["served"]:
                     self._until_served(f"/apis/{spec['group']}/{version['name']}", spec["names"]["plural"])
-        return [name.partition("/")[2] for name in names]
+
+    @contextmanager
+    def installed(
+        self,
+        path: str | Path,
+        *program: str,
+        namespace: str = "default",
+        values: Sequence[str | Path] = (),
+        deployment: str = "",
+        host_network: bool = False,
+    ) -> Iterator[list[Path]]:
+        """Install an operator, and run `program` in place of its image during the block. Yields the program's logs.
+
+        with cluster.installed("config/default", "bin/manager"):
+            cluster.kubectl("apply", "-k", "config/samples")
+
+        `path` is a kustomization, a Helm chart or manifests. The other arguments are as the flags of `minik8s up`.
+        At the end, the operator's admission webhooks are deleted, and its other objects stay.
+        """
+        from minik8s.install import applying, project, running  # loads much that few tests need
+
+        installation = project.load(
+            [Path(path)],
+            [program] if program else [],
+            namespace=namespace,
+            values=[*map(Path, values)],
+            deployments=[deployment] if deployment else [],
+            has_host_network=host_network,
+        )
+        applying.install(self, installation, print)
+        try:
+            with kill_at_exit() as mark, running.running(self, installation, {VARIABLE: mark}) as operators:
+                yield [operator.log for operator in operators]
+        finally:
+            with suppress(KubectlError):  # The cluster may be stopped, or have a fault.
+                applying.delete_webhooks(self, installation)
 
     @contextmanager
     def port_forward(self, target: str, port: int, *, namespace: str = "default") -> Iterator[str]:

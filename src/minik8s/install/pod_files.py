@@ -1,0 +1,70 @@
+"""Decides which pod a replaced container has, and where its files are. Pure."""
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from minik8s.api.core_v1 import Container, Pod, Volume
+from minik8s.install.installation import ReplacedContainer
+from minik8s.install.objects import Document
+
+ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+SERVING_CERTS = Path("/tmp/k8s-webhook-server")  # noqa: S108 - controller-runtime's default, which some operators fill
+_LEADER_ELECTION = re.compile(r"(--leader-elect|--enable-leader-election)(=true)?")
+
+
+def pod_of(workload: Document, replaced: ReplacedContainer, metadata: Document) -> tuple[Pod, Container]:
+    """Return the pod of a workload with only the replaced container and its volumes.
+
+    `metadata` is that of the simulated pod that stands for the program, if there is one.
+    """
+    template = workload["spec"]["template"]
+    container = next(each for each in template["spec"]["containers"] if each["name"] == replaced.name)
+    mounted = {mount["name"] for mount in container.get("volumeMounts") or ()}
+    spec = template["spec"] | {
+        "containers": [container],
+        "initContainers": [],
+        "volumes": [each for each in template["spec"].get("volumes") or () if each["name"] in mounted],
+        "serviceAccountName": replaced.service_account,
+        "nodeName": "node-0",
+        "securityContext": {},  # The program runs as the user who starts it.
+    }
+    own = template["metadata"] | {"name": f"{replaced.workload}-0", "namespace": replaced.namespace} | metadata
+    pod = msgspec.json.decode(msgspec.json.encode({"metadata": own, "spec": spec}), type=Pod)
+    assert pod.spec
+    return pod, pod.spec.containers[0]
+
+
+def has_content(volume: Volume) -> bool:
+    """Whether the files of a volume are made of API objects. All others are empty directories."""
+    return bool(volume.configMap or volume.secret or volume.downwardAPI or volume.projected)
+
+
+def mounts(pod: Pod, container: Container, volumes: Path, needed: Collection[Path]) -> dict[Path, Path]:
+    """Return the paths in a container, each with its place below `volumes`, which has a directory for each volume.
+
+    An empty directory is left out if it would hide one of the `needed` paths of this machine.
+    """
+    assert pod.spec
+    filled = {volume.name for volume in pod.spec.volumes or () if has_content(volume)}
+    return {
+        Path("/", mount.mountPath): volumes / mount.name / (mount.subPath or "")
+        for mount in container.volumeMounts or ()
+        if mount.name in filled or not any(path.is_relative_to(mount.mountPath) for path in needed)
+    }
+
+
+def relocated(text: str, places: Mapping[Path, Path]) -> str:
+    """Return an argument or variable with the place of a mounted path, for a program that has no mounts."""
+    flag, equals, value = text.rpartition("=")
+    for path in sorted(places, reverse=True):
+        if Path(value).is_relative_to(path):
+            return f"{flag}{equals}{places[path] / Path(value).relative_to(path)}"
+    return text
+
+
+def without_leader_election(command: Iterable[str]) -> Sequence[str]:
+    """Turn off the leader election of controller-runtime, which reads its namespace from a mounted file."""
+    return [f"{match[1]}=false" if (match := _LEADER_ELECTION.fullmatch(word)) else word for word in command]

@@ -1,0 +1,29 @@
+"""Reads an operator's manifests and checks its programs, before any cluster starts."""
+
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from minik8s.install.errors import InstallError
+from minik8s.install.installation import Installation, plan
+from minik8s.install.rendering import is_chart, render
+
+
+def load(
+    paths: Sequence[Path],
+    programs: Sequence[Sequence[str]],
+    *,
+    namespace: str = "default",
+    values: Sequence[Path] = (),
+    deployments: Sequence[str] = (),
+    has_host_network: bool = False,
+) -> Installation:
+    """Plan the installation of the objects of some paths. Raises InstallError."""
+    if values and not any(map(is_chart, paths)):
+        raise InstallError(f"--values is for a Helm chart, but {paths[0]} is none")
+    for name, *_ in programs:
+        if not shutil.which(name):
+            state = "is not executable" if Path(name).is_file() else "does not exist: build it first"
+            raise InstallError(f"the program {name} {state}")
+    documents = [each for path in paths for each in render(path, namespace=namespace, values=values)]
+    return plan(documents, programs, namespace=namespace, deployments=deployments, has_host_network=has_host_network)

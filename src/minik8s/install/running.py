@@ -1,0 +1,122 @@
+"""Runs the programs of an installation, and starts them again when they end, as their Deployments would."""
+
+import os
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from minik8s.install.applying import FOLDER, TargetCluster
+from minik8s.install.errors import InstallError
+from minik8s.install.installation import Installation, ReplacedContainer
+from minik8s.install.local_pod import LocalPod
+from minik8s.kit.time.clock import SystemClock
+
+READY_S = 60.0
+"""How long a program may take until it is ready."""
+_POLL_EVERY_S, _STOP_S = 0.1, 3.0
+_RESTART_S, _RESTART_MAX_S = 0.25, 10.0
+_FAILED_STARTS = 3
+"""Some operators end on purpose when they have written their first certificate."""
+_LOG_LINES, _LOG_BYTES = 15, 8000
+
+
+class RunningOperator:
+    """The program of one replaced container, which is started again whenever it ends."""
+
+    def __init__(self, container: ReplacedContainer, pod: LocalPod, log: Path, variables: Mapping[str, str]) -> None:
+        self.container, self.log = container, log
+        self._pod, self._environment = pod, pod.environment | dict(variables)
+        self._command = [word.replace("{kubeconfig}", pod.environment["KUBECONFIG"]) for word in pod.command]
+        self._exit_codes: list[int] = []
+        self._is_stopped = threading.Event()
+
+    def start(self) -> None:
+        """Start the program. Raises OSError."""
+        self.log.write_bytes(b"")
+        self._thread = threading.Thread(target=self._keep_running, args=(self._spawn(),), daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End the program with all of its processes."""
+        self._is_stopped.set()
+        self._thread.join()
+
+    def wait_until_ready(self, timeout_s: float = READY_S) -> None:
+        """Wait for the readiness probe and the ports of webhooks. Raises InstallError with the end of the log."""
+        clock = SystemClock()
+        deadline_s = clock.monotonic_s() + timeout_s
+        while not self._is_stopped.wait(_POLL_EVERY_S) and (reason := self._pod.why_unready()):
+            self.check()
+            if clock.monotonic_s() > deadline_s:
+                raise self._failure(f"is not ready after {timeout_s:g} s: {reason}")
+
+    def check(self) -> None:
+        """Raise InstallError if the program ends again and again."""
+        if len(self._exit_codes) >= _FAILED_STARTS:
+            raise self._failure(f"ends again and again, with the exit code {self._exit_codes[-1]}")
+
+    def _failure(self, what: str) -> InstallError:
+        with self.log.open("rb") as log:
+            log.seek(max(0, self.log.stat().st_size - _LOG_BYTES))
+            lines = [*dict.fromkeys(log.read().decode(errors="replace").splitlines())][-_LOG_LINES:]
+        end = "Its last lines:\n  " + "\n  ".join(lines) if lines else "It has printed nothing."
+        return InstallError(f"`{' '.join(self.container.command)}`, in place of {self.container}, {what}. {end}")
+
+    def _spawn(self) -> "subprocess.Popen[bytes]":
+        with self.log.open("ab") as log:
+            return subprocess.Popen(
+                self._command,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+
+    def _keep_running(self, process: "subprocess.Popen[bytes]") -> None:
+        while not self._is_stopped.wait(_POLL_EVERY_S):
+            if process.poll() is not None:
+                _signal(process, signal.SIGKILL)
+                self._exit_codes.append(process.returncode)
+                if self._is_stopped.wait(min(_RESTART_S * len(self._exit_codes), _RESTART_MAX_S)):
+                    return
+                process = self._spawn()
+        _signal(process, signal.SIGTERM)
+        with suppress(subprocess.TimeoutExpired):
+            process.wait(_STOP_S)
+        _signal(process, signal.SIGKILL)
+        process.wait()
+
+
+@contextmanager
+def running(
+    cluster: TargetCluster, installation: Installation, variables: Mapping[str, str]
+) -> Iterator[Sequence[RunningOperator]]:
+    """Run the programs of an applied installation for the block, which begins when they are ready.
+
+    They get `variables` in addition to their own. Raises InstallError.
+    """
+    with ExitStack() as stack:
+        operators = []
+        for number, container in enumerate(installation.containers):
+            pod = stack.enter_context(LocalPod(cluster, installation, container, number))
+            operator = RunningOperator(container, pod, log_of(cluster.directory, container), variables)
+            operator.start()
+            stack.callback(operator.stop)
+            operators.append(operator)
+        for operator in operators:
+            operator.wait_until_ready()
+        yield operators
+
+
+def log_of(directory: Path, container: ReplacedContainer) -> Path:
+    """Return the file with the output of a container's program, in the directory of a cluster."""
+    return directory / FOLDER / f"{container.workload}.{container.name}.log"
+
+
+def _signal(process: "subprocess.Popen[bytes]", number: int) -> None:
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, number)

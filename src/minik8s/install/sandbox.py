@@ -1,0 +1,109 @@
+"""Gives a program of this machine the paths and ports of its pod, so that several can run at the same time.
+
+The program sees the files of the machine, with the pod's volumes mounted over them. Its network has only loopback, on
+which the API server has its usual address. Users other than root need user namespaces for this.
+"""
+
+import functools
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from minik8s.install import enter_sandbox
+from minik8s.install.errors import InstallError
+from minik8s.kit.process.python import PYTHON
+from minik8s.node.runtime.engines.mount_namespace import frame
+
+_LISTEN = "0A"  # the state of a socket in /proc/net/tcp
+
+
+@dataclass(frozen=True)
+class ProgramSandbox:
+    """The place in which a program runs, and how to reach it."""
+
+    ports: Mapping[int, int]
+    """The program's ports, each with the port of the machine's loopback address that leads to it."""
+    prefix: Sequence[str] = ()
+    """Precedes a command that is to run in the sandbox."""
+    process: str = "self"
+    """The name in /proc of a process in its network."""
+
+    def listening(self) -> set[int]:
+        """Return the TCP ports on which something listens in the sandbox's network."""
+        found = set()
+        for name in ("tcp", "tcp6"):
+            with suppress(FileNotFoundError, ProcessLookupError):  # The machine may have no IPv6.
+                rows = map(str.split, Path("/proc", self.process, "net", name).read_text().splitlines()[1:])
+                found |= {int(row[1].rpartition(":")[2], 16) for row in rows if row[3] == _LISTEN}
+        return found
+
+
+@contextmanager
+def sandbox(
+    root: Path,
+    volumes: Mapping[Path, Path],
+    *,
+    hostname: str,
+    ports: Sequence[int],
+    api: tuple[str, int],
+    has_network: bool,
+) -> Iterator[ProgramSandbox]:
+    """Keep a sandbox for the block, with the new directory `root` as its root. Raises InstallError.
+
+    `volumes`: paths in the sandbox, each with the file or directory that is mounted there. Without `has_network`, the
+    sandbox shares the network of the machine.
+    """
+    mounts = sorted((path.resolve(), source) for path, source in volumes.items())
+    spec = {
+        "frame": [[str(source), str(target)] for source, target in _frame(root, mounts)],
+        "volumes": [[str(source), f"{root}{path}"] for path, source in mounts],
+        "hostname": hostname[:63],
+        "ports": [*ports],
+        "api": api,
+        "has_network": has_network,
+    }
+    line, pipe = [*PYTHON, "-m", "minik8s.install.sandbox_process"], subprocess.PIPE
+    with subprocess.Popen(line, stdin=pipe, stdout=pipe, stderr=pipe, text=True, start_new_session=True) as process:
+        assert process.stdin and process.stdout and process.stderr
+        try:
+            print(json.dumps(spec), file=process.stdin, flush=True)
+            if not (response := process.stdout.readline()):
+                raise InstallError(process.stderr.read().strip().rpartition("\n")[2] or "the sandbox has ended")
+            prefix = [sys.executable, "-IS", enter_sandbox.__file__, str(process.pid), str(root)]
+            yield ProgramSandbox(dict(zip(ports, json.loads(response), strict=True)), prefix, str(process.pid))
+        finally:
+            process.kill()
+
+
+@functools.cache
+def why_no_sandbox() -> str:
+    """Return why this user cannot create sandboxes; empty if it works."""
+    with tempfile.TemporaryDirectory(prefix="minik8s-") as directory:
+        root = Path(directory, "root").resolve()
+        try:
+            with sandbox(root, {}, hostname="probe", ports=(), api=("127.0.0.1", 6443), has_network=True) as own:
+                line = [*own.prefix, sys.executable, "-ISc", ""]
+                done = subprocess.run(line, capture_output=True, text=True, check=False)
+                return done.stderr.strip() if done.returncode else ""
+        except InstallError as error:
+            return str(error)
+
+
+def _frame(root: Path, mounts: Sequence[tuple[Path, Path]]) -> list[tuple[Path, Path]]:
+    """Create the mount points, and return the mounts that fill `root` with the files of the machine."""
+    rooms: dict[Path, bool] = {}
+    for number, (path, source) in enumerate(mounts):
+        outer = next(((above, place) for above, place in reversed(mounts[:number]) if path.is_relative_to(above)), None)
+        if outer is None:
+            rooms[path] = source.is_dir()
+        elif not os.path.lexists(inner := outer[1] / path.relative_to(outer[0])):
+            inner.parent.mkdir(parents=True, exist_ok=True)
+            inner.mkdir() if source.is_dir() else inner.touch()
+    # The entry that contains `root` comes first. Later it would contain, and so duplicate, all other mounts.
+    return sorted(frame(Path("/"), root, rooms), key=lambda pair: not root.is_relative_to(pair[0]))

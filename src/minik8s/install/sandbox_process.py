@@ -1,0 +1,109 @@
+"""The process that holds the namespaces of a sandbox, and relays connections into and out of its network.
+
+It reads one line of JSON, writes the ports of the machine that lead into the sandbox, and ends with its input. Only
+its main thread enters the new network. Another one stays outside, and creates the sockets there.
+"""
+
+import asyncio
+import fcntl
+import json
+import os
+import socket
+import struct
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from minik8s.kit.net.relay import RelayConnection, join
+from minik8s.kit.process import kernel
+
+_LOOPBACK = "127.0.0.1"
+_SIOCSIFFLAGS, _IFF_UP = 0x8914, 1
+_Relay = tuple[socket.socket, Callable[[], socket.socket], tuple[str, int]]
+"""A listener, a function that creates a socket in the other network, and the address to connect it to."""
+
+
+def main() -> None:
+    """Create the sandbox, and keep it until standard input ends."""
+    spec = json.loads(sys.stdin.readline())
+    try:
+        _unshare()
+        socket.sethostname(spec["hostname"])
+        _mount(spec["frame"], spec["volumes"])
+        relays, ports = _own_network(spec) if spec["has_network"] else ([], spec["ports"])
+    except OSError as error:
+        sys.exit(f"{error.filename}: {error.strerror}" if error.filename else str(error))
+    os.write(sys.stdout.fileno(), f"{json.dumps(ports)}\n".encode())
+    asyncio.run(_serve(relays))
+
+
+def _unshare() -> None:
+    user, group, flags = os.geteuid(), os.getegid(), kernel.CLONE_NEWNS | kernel.CLONE_NEWUTS
+    try:
+        kernel.unshare(flags)
+    except PermissionError:
+        kernel.unshare(kernel.CLONE_NEWUSER | flags)
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            Path("/proc/self", name).write_text(text)
+
+
+def _mount(frame: list[list[str]], volumes: list[list[str]]) -> None:
+    kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_SLAVE)  # No mount may show on the machine.
+    for source, target in frame:
+        with suppress(FileNotFoundError, PermissionError):  # Entries of /tmp come and go.
+            kernel.mount(source, target, flags=kernel.MS_BIND | kernel.MS_REC)
+    for source, target in volumes:
+        kernel.mount(source, target, flags=kernel.MS_BIND)
+
+
+def _own_network(spec: dict[str, Any]) -> tuple[list[_Relay], list[int]]:
+    listeners = [socket.create_server((_LOOPBACK, 0)) for _ in spec["ports"]]
+    outside = ThreadPoolExecutor(1)
+    outside.submit(int).result()  # The thread must begin before this one leaves the machine's network.
+    kernel.unshare(kernel.CLONE_NEWNET)
+    with socket.socket() as control:
+        fcntl.ioctl(control, _SIOCSIFFLAGS, struct.pack("16sh22x", b"lo", _IFF_UP))
+    relays: list[_Relay] = [
+        (listener, socket.socket, (_LOOPBACK, port)) for listener, port in zip(listeners, spec["ports"], strict=True)
+    ]
+    host, port = spec["api"]
+    relays.append((socket.create_server((host, port)), lambda: outside.submit(socket.socket).result(), (host, port)))
+    return relays, [listener.getsockname()[1] for listener in listeners]
+
+
+async def _serve(relays: list[_Relay]) -> None:
+    loop, ended = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(sys.stdin, ended.set)
+
+    async def accept(listener: socket.socket, new_socket: Callable[[], socket.socket], to: tuple[str, int]) -> None:
+        listener.setblocking(False)
+        while True:
+            with suppress(ConnectionError):
+                client, _ = await loop.sock_accept(listener)
+                group.create_task(_relay(client, new_socket(), to))
+
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(accept(*relay)) for relay in relays]
+        await ended.wait()
+        for task in tasks:
+            task.cancel()
+
+
+async def _relay(client: socket.socket, server: socket.socket, address: tuple[str, int]) -> None:
+    loop = asyncio.get_running_loop()
+    server.setblocking(False)
+    try:
+        await loop.sock_connect(server, address)
+        _, near = await loop.connect_accepted_socket(RelayConnection, client)
+        _, far = await loop.connect_accepted_socket(RelayConnection, server)
+        join(near, far)
+    except OSError:
+        client.close()
+        server.close()
+
+
+if __name__ == "__main__":
+    main()

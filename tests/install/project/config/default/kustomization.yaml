@@ -1,0 +1,3 @@
+namespace: greeter-system
+namePrefix: greeter-
+resources: [../crd, ../rbac, ../manager, ../webhook, ../certmanager]

@@ -1,0 +1,31 @@
+"""Certificates and injected CAs in place of cert-manager."""
+
+import base64
+
+import pytest
+
+from minik8s.install.cert_manager import with_certificates
+from minik8s.install.errors import InstallError
+from minik8s.install.objects import client_configs
+from minik8s.install.rendering import render
+from tests.install import greeter
+
+DOCUMENTS = render(greeter.MANIFESTS)
+
+
+def issue(name: str, hosts) -> tuple[bytes, bytes, bytes]:
+    return " ".join(hosts).encode(), b"key", b"ca"
+
+
+def test_a_certificate_becomes_a_secret_whose_ca_is_injected() -> None:
+    documents = with_certificates(DOCUMENTS, "default", issue)
+    (secret,) = (each for each in documents if each["kind"] == "Secret")
+    assert secret["metadata"] == {"name": "webhook-server-cert", "namespace": "greeter-system"}
+    assert base64.b64decode(secret["data"]["tls.crt"]) == b"greeter-webhook-service.greeter-system.svc"
+    assert [config["caBundle"] for each in documents for config in client_configs(each)] == ["Y2E=", "Y2E="]
+    assert not [each for each in documents if each["apiVersion"].startswith("cert-manager.io/")]
+
+
+def test_a_webhook_that_names_a_missing_certificate_is_refused() -> None:
+    with pytest.raises(InstallError, match="greeter-system/greeter-serving-cert, but the manifests contain no such"):
+        with_certificates([each for each in DOCUMENTS if each["kind"] != "Certificate"], "default", issue)
