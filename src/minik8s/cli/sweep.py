@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.extra_config import parse_flags
+from minik8s.cli.options.installation import InstallFlags, install_flags
 from minik8s.cli.options.values import DURATION, POSITIVE_DURATION, errors_as_messages
 from minik8s.cli.sweep_file import NAME as FILE_NAME
 from minik8s.cli.sweep_file import SweepFile, read_file
@@ -28,6 +29,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
 
 
 @click.command()
+@install_flags
 @click.option(
     "--crds",
     multiple=True,
@@ -104,7 +106,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     default=8,
     show_default=True,
     help="Number of test clusters, each with its own PROGRAM, that run at the same time. Runs mostly wait, so this "
-    "can be several times the number of CPUs. If PROGRAM always listens on the same port, use 1.",
+    "can be several times the number of CPUs. If PROGRAM always listens on the same port, use 1, or --install.",
 )
 @click.option(
     "--recover",
@@ -194,6 +196,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
 )
 @click.argument("program", nargs=-1, type=click.UNPROCESSED)
 def command(
+    install: InstallFlags,
     crds: Sequence[Path],
     given: Sequence[Path],
     applied: Path | None,
@@ -225,6 +228,8 @@ def command(
     If the objects at the end are not as in the undisturbed runs, the disturbance is reported.
 
     \b
+    minik8s sweep      in an operator's repository: finds the arguments of the next line
+    minik8s sweep --install config/default --apply config/samples -- bin/manager
     minik8s sweep --crds config/crd --apply web.yaml -- python operator.py
 
     PROGRAM finds its cluster through $KUBECONFIG. In its arguments, {kubeconfig} is the path of that file, and each
@@ -232,8 +237,10 @@ def command(
     The exit code is 1 if the sweep finds something that does harm, 3 if it could not try everything or disturbed
     nothing, and 130 if it was interrupted. It always prints what it has found.
     """
+    from minik8s.cli import sweep_project
     from minik8s.cli.sweep_output import SweepOutput, secrets_in
     from minik8s.cluster.startup.waiting import StartupError  # imported late, because it loads gRPC
+    from minik8s.install.errors import InstallError
     from minik8s.sweep import known_findings
     from minik8s.sweep.disturbances.classes import ALL_KINDS, parse
     from minik8s.sweep.disturbances.disturbance import CHANGED
@@ -244,22 +251,22 @@ def command(
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
-    with errors_as_messages(ClusterError, KubectlError, StartupError, SweepError, ValueError, OSError):
+    with errors_as_messages(ClusterError, InstallError, KubectlError, StartupError, SweepError, ValueError, OSError):
         if file.path.exists():
             click.echo(f"using {file.path}", err=True)
         elif file.is_named and not (save or accept):
             raise ValueError(f"there is no file {file.path}; --save writes it")
         if accept is not None and not accept.strip():
             raise ValueError("--accept needs the reason why the findings are acceptable")
-        if not program:
-            raise click.UsageError(f"Missing argument 'PROGRAM...', which is not in {file.path} either.")
         if unknown := {*kinds} - {*ALL_KINDS}:
             raise ValueError(f"unknown kind of disturbance {min(unknown)!r}; supported: {', '.join(ALL_KINDS)}")
         if CHANGED in kinds and not (has_changes or only):
             raise ValueError(f"--kinds {CHANGED} needs --changes")
-        steps, deletion = manifests([*filter(None, [applied]), *then], namespace)
+        project = sweep_project.SweptProject(install, [*filter(None, [applied]), *then], program)
+        project = sweep_project.completed(project, namespace, has_crds=bool(crds))
+        steps, deletion = manifests(project.steps, namespace)
         scenario = Scenario(
-            _programs(program) * instances,
+            (),
             steps or [("wait", wait)],
             deletion,
             crds,
@@ -268,6 +275,8 @@ def command(
             engine=engine,
             extra_config=extra_config or {},
         )
+        scenario = sweep_project.with_programs(scenario, project, instances)
+        clusters = sweep_project.possible_clusters(scenario, clusters)
         known = known_findings.file_for(scenario)
         if report:
             scenario = replace(scenario, on_unexpected=record_timeline)
@@ -282,14 +291,17 @@ def command(
             exemptions=Exemptions(ignore, file.accepted),
             budget_s=budget_s or inf,
             shard=Shard(*shard),
-            secrets=secrets_in([*given, *filter(None, [applied]), *then]),
+            secrets=secrets_in([*given, *project.steps]),
             report=lambda line: click.echo(line, err=True),
         )
+        sweep.secrets.add(scenario.installation.documents if scenario.installation else ())
         if save:
             file.save(click.get_current_context())
             click.echo(f"wrote {file.path}", err=True)
         try:
             result = sweep.run()
+        except InstallError as error:  # It quotes the program's log.
+            raise click.ClickException(sweep.secrets.text(str(error))) from error
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)
             sys.exit(_INTERRUPTED)
@@ -303,14 +315,3 @@ def command(
     if result.is_interrupted:
         sys.exit(_INTERRUPTED)
     sys.exit(bool(result.findings) if result.is_complete else _INCOMPLETE)
-
-
-def _programs(arguments: Sequence[str]) -> list[list[str]]:
-    """Split the arguments into command lines at each `--`."""
-    programs: list[list[str]] = [[]]
-    for argument in arguments:
-        if argument == "--":
-            programs.append([])
-        else:
-            programs[-1].append(argument)
-    return [program for program in programs if program]

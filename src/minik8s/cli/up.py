@@ -9,6 +9,7 @@ from minik8s.api import releases
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config
 from minik8s.cli.options.groups import GroupedCommand
+from minik8s.cli.options.installation import InstallFlags, install_flags, split_programs
 from minik8s.cli.options.values import SIZE, RenamedOption, errors_as_messages
 from minik8s.cli.options.which_cluster import complete_cluster
 from minik8s.cluster.launch import Launch, start
@@ -28,12 +29,14 @@ from minik8s.kubectl.connection import kubeconfig
 
 if TYPE_CHECKING:
     from minik8s.cluster.force_new_cluster import LostCluster
+    from minik8s.install.installation import Installation
 
 _GROUPS = {
     "Name and files": ("--name", "--kubeconfig", "--data-dir"),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
     "Pods and APIs": ("--engine", "--ip-families", "--kubernetes-version", "--gateway-api", "--no-cloud"),
     "Testing": ("--fault-injection", "--history-limit"),
+    "Your operator": ("--install", "--values", "--deployment", "--host-network"),
     "Several machines": ("--advertise-address", "--control-plane-endpoint", "--force-new-cluster"),
     "An existing etcd": ("--store-endpoints", "--store-cafile", "--store-certfile", "--store-keyfile"),
 }
@@ -207,6 +210,8 @@ _GROUPS = {
     help="Stay in the foreground, and stop the cluster on Ctrl-C. Its data remains. Ignored if the cluster already "
     "runs.  [default: return when the cluster is ready, and keep it running]",
 )
+@install_flags
+@click.argument("program", nargs=-1, type=click.UNPROCESSED)
 def command(
     name: str,
     stores: int | None,
@@ -231,6 +236,8 @@ def command(
     force_new_cluster: bool,
     wait_s: float | None,
     foreground: bool,
+    install: InstallFlags,
+    program: tuple[str, ...],
 ) -> None:
     """Create a cluster and start it, or start an existing one with its data.
 
@@ -240,7 +247,11 @@ def command(
     minik8s up --name b --kubeconfig ./b.yaml   a second cluster with its own kubeconfig
     minik8s up --name c --engine oci            nodes with their own networks that run images
     minik8s up --name d --engine fake --nodes 100   simulated pods of any image
+    minik8s up --engine fake --install config/default -- bin/manager   with your operator, without an image
     """
+    if program and not install.paths:
+        raise click.UsageError(f"Got unexpected extra argument ({program[0]}): a PROGRAM needs --install")
+    installation = install.load(split_programs(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(
         name=name,
@@ -273,6 +284,7 @@ def command(
             launch.confirm(wait_s)
             if gateway_api:
                 launch.install_gateway_api(wait_s)
+            _install(installation, directory, progress)
             return
         lost = _restart_store(directory, progress) if force_new_cluster else None
         try:
@@ -283,8 +295,16 @@ def command(
                 launch.install_gateway_api(wait_s)
         except KeyboardInterrupt as error:
             raise click.ClickException("interrupted: the cluster was stopped, and its data remains") from error
+        _install(installation, directory, progress)
         if foreground:
             launch.stay(supervisor)
+
+
+def _install(installation: "Installation | None", directory: Path, progress: StartupProgress) -> None:
+    if installation:
+        from minik8s.cli import operator_process
+
+        operator_process.install(directory, installation, progress.say)
 
 
 def _wait_s(nodes: int | None) -> float:

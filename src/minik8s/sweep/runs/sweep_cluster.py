@@ -1,10 +1,9 @@
 """Runs a scenario repeatedly in one small cluster with the programs under test."""
 
 import http.client
-import os
-import socket
 import threading
 from contextlib import ExitStack
+from functools import partial
 from typing import Self
 from urllib.parse import urlsplit
 
@@ -16,8 +15,7 @@ from minik8s.cluster.calls.request_log import LoggedRequest
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.records.certificates import ADMINISTRATOR, Certificates
 from minik8s.kit.crypto.tls import client_context
-from minik8s.kubectl.connection import kubeconfig
-from minik8s.sweep.disturbances.disturbance import USER, Disturbance
+from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, store_watch
 from minik8s.sweep.observation.cpu_times import RunningTime
 from minik8s.sweep.observation.differences import is_harmful
@@ -27,10 +25,10 @@ from minik8s.sweep.observation.secret_values import SecretValues
 from minik8s.sweep.runs.goals import Goal
 from minik8s.sweep.runs.run import Run, RunEnvironment
 from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.setup.cluster_programs import programs_in
 from minik8s.sweep.setup.clusters import NewCluster
-from minik8s.sweep.setup.program import Programs, SweptProgram
+from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.scenario import Scenario
-from minik8s.testing.exit_guard import VARIABLE
 
 _REQUEST_S = 30.0
 
@@ -50,18 +48,20 @@ class SweepCluster:
             self._cluster = cluster = stack.enter_context(self._new_cluster())
             self._certificates = Certificates(cluster.record, cluster.directory / "pki")
             self._watch = stack.enter_context(store_watch(cluster.record, cluster.directory))
+            self._leases = ProgramLeases(self._watch, partial(self._request, "DELETE"))
+            self._programs = stack.enter_context(programs_in(cluster, self._scenario, self._leases, self._mark))
             self._before = rewind.objects(cluster.record, self._certificates)
             self._base = {key.removeprefix(rewind.ROOT).decode(): kv.value for key, kv in self._before.items()}
             address = urlsplit(cluster.url)
             context = client_context(self._certificates.admin())
             self._connection = http.client.HTTPSConnection(address.netloc, timeout=_REQUEST_S, context=context)
             stack.callback(self._connection.close)
-            self._programs = self._prepared_programs()
             state = read_state(cluster.directory)
             components = {task.process.pid for task in state.tasks if task.process} if state else set()
             time = RunningTime(components)
+            prefix = self._scenario.user_prefix
             requests, user_requests = (
-                RequestLogReader(cluster.record, cluster.directory, user) for user in (USER, ADMINISTRATOR)
+                RequestLogReader(cluster.record, cluster.directory, user) for user in (prefix, ADMINISTRATOR)
             )
             self._environment = RunEnvironment(
                 cluster,
@@ -71,8 +71,8 @@ class SweepCluster:
                 time.passed_s,
                 self._make_request,
                 self._cancelled,
+                user_prefix=prefix,
             )
-            stack.callback(self._programs.stop)
             self._stack = stack.pop_all()
         return self
 
@@ -95,7 +95,7 @@ class SweepCluster:
         self._programs.exit_codes, self._programs.events = [], []
         objects = ChangedObjects(self._watch, self._base)
         if not self._programs.are_running:
-            self._delete_leases()
+            self._leases.delete()
         run = Run(self._environment, objects, timeouts, baseline, self._secrets)
         is_usual = False
         try:
@@ -134,12 +134,6 @@ class SweepCluster:
         outcome.refused = {phase: hidden(requests) for phase, requests in outcome.refused.items()}
         return outcome
 
-    def _delete_leases(self) -> None:
-        """Delete the Leases of ended programs. New ones would have to wait until they expire."""
-        for key in {change.key for change in self._watch.changes if change.is_new and change.key.startswith("leases/")}:
-            _, namespace, name = key.split("/")
-            self._request("DELETE", f"/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}")
-
     def _make_request(self) -> None:
         """Make a request that the API server and the store must handle."""
         self._request("GET", "/api/v1/namespaces/default")
@@ -150,27 +144,3 @@ class SweepCluster:
             self._connection.getresponse().read()
         except (OSError, http.client.HTTPException):
             self._connection.close()  # The next request opens it again.
-
-    def _prepared_programs(self) -> Programs:
-        directory = self._cluster.directory
-        (directory / "sweep").mkdir()  # The files in `logs` are searched for crashes of components.
-        temporary = directory / "sweep/tmp"  # Killed programs leave their files here, which end with the cluster.
-        temporary.mkdir()
-        programs = []
-        for number, command in enumerate(self._scenario.programs):
-            path, user = directory / f"sweep/kubeconfig-{number}", f"{USER}:{number}"
-            identity = self._certificates.administrator(user)
-            kubeconfig.add(path, kubeconfig.entries("sweep", self._cluster.url, identity))
-            own = {"KUBECONFIG": str(path), "TMPDIR": str(temporary), VARIABLE: self._mark}
-            environment = os.environ | self._scenario.environment | own
-            line = [_with_ports(part.replace("{kubeconfig}", str(path))) for part in command]
-            programs.append(SweptProgram(line, environment, directory / f"sweep/program-{number}.log", user))
-        return Programs(programs)
-
-
-def _with_ports(argument: str) -> str:
-    """Replace each `{port}` by a free port."""
-    while "{port}" in argument:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            argument = argument.replace("{port}", str(free.getsockname()[1]), 1)
-    return argument

@@ -7,7 +7,8 @@ from http.client import HTTPException
 
 from minik8s.cluster.calls.members import CallError
 from minik8s.cluster.records.cluster import ClusterError
-from minik8s.sweep.setup.scenario import Scenario, in_namespace
+from minik8s.sweep.setup.preparation import prepare
+from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.fault_injection import FaultInjection, Fork
 from minik8s.testing.snapshots import ClusterSnapshot
@@ -20,7 +21,7 @@ _FAILED_CALLS = (CallError, ClusterError, HTTPException, OSError)
 
 @contextmanager
 def clusters_for(scenario: Scenario) -> Iterator[NewCluster]:
-    """Yield a function that starts a cluster with the CRDs and given manifests of a scenario.
+    """Yield a function that starts a cluster in the base state of a scenario.
 
     With simulated pods, the clusters are forks of one snapshot, which start at once and share memory.
     """
@@ -51,8 +52,5 @@ def _snapshot(scenario: Scenario) -> Iterator[ClusterSnapshot[Fork]]:
 def _prepared(scenario: Scenario) -> Iterator[Cluster]:
     flags = scenario.extra_config
     with Cluster(stores=1, apiservers=1, nodes=1, engine=scenario.engine, extra_config=flags) as cluster:
-        for path in scenario.crds:
-            cluster.install_crds(path)
-        for path in scenario.given:
-            cluster.kubectl("apply", *in_namespace(scenario.namespace), "-f", path)
+        prepare(cluster, scenario)
         yield cluster

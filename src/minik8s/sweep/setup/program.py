@@ -6,13 +6,16 @@ import re
 import signal
 import subprocess
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from pathlib import Path
 from time import monotonic, time
 
+from minik8s.install.local_pod import LocalPod
+from minik8s.install.running import READY_S
 from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_disk, with_descendants
 from minik8s.sweep.observation.outcomes import ProgramEvent
+from minik8s.sweep.setup.leases import ProgramLeases
 
 _STOP_S = 3.0
 _LOG_BYTES = 200_000
@@ -29,9 +32,17 @@ class SweptProgram:
     Its processes form a group of their own, so that a signal reaches all of them.
     """
 
-    def __init__(self, command: Sequence[str], environment: Mapping[str, str], log: Path, user: str = "") -> None:
-        """Prepare a program. `user` is its name in the requests to the cluster."""
-        self.user = user
+    def __init__(
+        self,
+        command: Sequence[str],
+        environment: Mapping[str, str],
+        log: Path,
+        user: str = "",
+        pod: LocalPod | None = None,
+    ) -> None:
+        """Prepare a program. `user` is its name in the requests to the cluster. An installed operator has a `pod`."""
+        self.user, self._pod = user, pod
+        self._ready_by_s = 0.0  # until when it may take to become ready; 0 if it is
         self._command, self._environment, self._log = [*command], dict(environment), log
         self._process: subprocess.Popen[bytes] | None = None
         self._log_position = 0
@@ -39,6 +50,7 @@ class SweptProgram:
 
     def start(self) -> None:
         """Start the program. Raises OSError if there is no such program."""
+        self._ready_by_s = monotonic() + READY_S
         with self._log.open("ab") as log:
             self._process = subprocess.Popen(
                 self._command,
@@ -77,6 +89,17 @@ class SweptProgram:
         """Whether the program was started, and was neither killed nor has ended."""
         return self._process is not None and self._process.poll() is None
 
+    def is_starting(self) -> bool:
+        """Whether the program runs in a pod that is not ready yet, so that its webhooks would refuse a step."""
+        if self._pod and self.is_running and monotonic() < self._ready_by_s and self._pod.why_unready():
+            return True
+        self._ready_by_s = 0.0
+        return False
+
+    def holds(self, holders: Iterable[str]) -> bool:
+        """Whether the program is among the holders of Leases, whose identities begin with the name of their pod."""
+        return self._pod is not None and self._pod.environment["HOSTNAME"] in {each.split("_")[0] for each in holders}
+
     def processes(self) -> list[int]:
         """Return the process of the program and all its descendants."""
         return with_descendants([self._process.pid] if self._process else [])
@@ -102,8 +125,11 @@ class SweptProgram:
 class Programs:
     """The programs of a scenario. Those that fail are started again, as a Deployment or a Job would do."""
 
-    def __init__(self, programs: Sequence[SweptProgram]) -> None:
-        self.programs = programs
+    def __init__(
+        self, programs: Sequence[SweptProgram], leases: ProgramLeases | None = None, *, has_standby: bool = False
+    ) -> None:
+        """`has_standby`: whether another program may take over the Lease of one that has ended."""
+        self.programs, self._leases, self._has_standby = programs, leases, has_standby
         self._due: dict[int, float] = {}  # program → when to start it again
         self._cpu_samples: deque[tuple[float, CpuTimes]] = deque(maxlen=_CPU_SAMPLES + 1)  # with the time of each
         self.exit_codes: list[int] = []
@@ -135,14 +161,14 @@ class Programs:
             program.stop()
 
     def restart_killed(self, user: str) -> None:
-        """Kill the program of this user (SIGKILL), and start it again."""
-        for program in self.programs:
-            if program.user == user:
-                program.kill()
-                self.events.append(ProgramEvent(time(), "fault", "the program was killed"))
-                program.start()
-                self.events.append(ProgramEvent(time(), "restart", "the program was started again"))
-                self._cpu_samples.clear()
+        """Kill the program of this user (SIGKILL), and start it again. Of several, it is the leader."""
+        own = [program for program in self.programs if program.user == user]
+        holders = self._leases.holders() if self._leases and self._has_standby else ()
+        for program in [program for program in own if program.holds(holders)] or own:
+            program.kill()
+            self.events.append(ProgramEvent(time(), "fault", "the program was killed"))
+            self._restart(program)
+            self._cpu_samples.clear()
 
     def restart_failed(self) -> None:
         """Start programs again that have failed, each time after a longer pause."""
@@ -154,16 +180,21 @@ class Programs:
                 self._due[number] = monotonic() + min(_RESTART_S * 2 ** len(self.exit_codes), _RESTART_MAX_S)
             if monotonic() >= self._due.get(number, inf):
                 del self._due[number]
-                program.start()
-                self.events.append(ProgramEvent(time(), "restart", "the program was started again"))
+                self._restart(program)
 
     def is_busy(self) -> bool:
-        """Whether a program will start again, or used a CPU during the last calls of this method."""
-        return self._uses_cpu() or bool(self._due)
+        """Whether a program will start again, is starting, or used a CPU during the last calls of this method."""
+        return self._uses_cpu() or bool(self._due) or any(program.is_starting() for program in self.programs)
 
     def new_log(self) -> list[str]:
         """Return the lines that the programs have printed since the last call."""
         return [line for program in self.programs for line in program.new_log()]
+
+    def _restart(self, program: SweptProgram) -> None:
+        if self._leases and not self._has_standby:
+            self._leases.delete()  # Nothing would happen until they expire.
+        program.start()
+        self.events.append(ProgramEvent(time(), "restart", "the program was started again"))
 
     def _uses_cpu(self) -> bool:
         """Whether the programs were busy during the last calls: they used a CPU, or wait for a disk."""

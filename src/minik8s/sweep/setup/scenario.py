@@ -2,10 +2,14 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from os.path import commonprefix
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.install.applying import as_text
+from minik8s.install.installation import Installation
+from minik8s.install.rendering import is_chart, is_kustomization, render
 
 if TYPE_CHECKING:
     from minik8s.testing.fault_injection import FaultInjection
@@ -35,6 +39,18 @@ class Scenario:
     on_unexpected: "Callable[[FaultInjection, Any, Any, float], None] | None" = None
     """Is called after each run that may show a finding, before its objects are restored: with the disturbance,
     the `RunOutcome` and the duration of the run."""
+    installation: Installation | None = None
+    """The operator's own manifests. `programs` are then the commands of its replaced containers, once or repeated."""
+    manifests: Sequence[Path] = ()
+    """The manifests that the steps apply, to check them before the first run."""
+    report: Callable[[str], None] = lambda line: None
+    """Is called with a line for each part of the manifests that has no effect."""
+
+    @property
+    def user_prefix(self) -> str:
+        """The beginning of the programs' user names. Faults and the log select their requests by it."""
+        users = [each.user for each in self.installation.containers] if self.installation else []
+        return commonprefix(users) or "minik8s:sweep"  # noqa: RUF071 - these are not paths
 
 
 def wait(cluster: "FaultInjection") -> None:
@@ -42,16 +58,22 @@ def wait(cluster: "FaultInjection") -> None:
 
 
 def manifests(steps: Sequence[Path], namespace: str = "default") -> tuple[list[tuple[str, Step]], list[Step]]:
-    """Return the steps that apply manifests one after the other, and those that delete their objects."""
+    """Return the steps that apply manifests one after the other, and those that delete their objects.
 
-    def apply(path: Path) -> Step:
-        return lambda cluster: _run(cluster, "apply", *in_namespace(namespace), "-f", path)
+    Raises InstallError if one cannot be read.
+    """
+    texts = {path: as_text(render(path, namespace=namespace)) for path in steps}
 
-    def delete(path: Path) -> Step:
-        options = ("--ignore-not-found", "--wait=false")
-        return lambda cluster: _run(cluster, "delete", *in_namespace(namespace), "-f", path, *options)
+    def step(path: Path, verb: str, *options: str) -> Step:
+        source = "-" if is_kustomization(path) or is_chart(path) else path  # Errors of kubectl name a file.
 
-    return [(f"apply {path}", apply(path)) for path in steps], [delete(path) for path in reversed(steps)]
+        def run(cluster: "FaultInjection") -> None:
+            cluster.kubectl(verb, *in_namespace(namespace), "-f", source, *options, stdin=texts[path])
+
+        return run
+
+    deletion = [step(path, "delete", "--ignore-not-found", "--wait=false") for path in reversed(steps)]
+    return [(f"apply {path}", step(path, "apply")) for path in steps], deletion
 
 
 def in_namespace(namespace: str) -> tuple[str, ...]:
@@ -75,10 +97,6 @@ def deletion_of(requests: Iterable[LoggedRequest]) -> Step:
     def delete(cluster: "FaultInjection") -> None:
         for namespace, name in reversed(dict.fromkeys(names)):
             place = ("-n", namespace) if namespace else ()
-            _run(cluster, "delete", name, *place, "--ignore-not-found", "--wait=false")
+            cluster.kubectl("delete", name, *place, "--ignore-not-found", "--wait=false")
 
     return delete
-
-
-def _run(cluster: "FaultInjection", *arguments: str | Path) -> None:
-    cluster.kubectl(*arguments)

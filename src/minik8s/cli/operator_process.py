@@ -1,0 +1,96 @@
+"""Installs an operator for `minik8s up --install`, and keeps its programs running in a background process.
+
+That process reads the installation from its input, reports on its output when the programs are ready or why they are
+not, and ends with the cluster. It takes the place of the one that an earlier `up` has started for the same Deployment.
+"""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from time import sleep
+
+import click
+import msgspec
+
+from minik8s.cluster.processes import process
+from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster.records.cluster import ClusterError
+from minik8s.install import applying
+from minik8s.install.errors import InstallError
+from minik8s.install.installation import Installation
+from minik8s.install.local_pod import why_shared_ports
+from minik8s.install.running import log_of, running
+from minik8s.kit.process.python import PYTHON
+from minik8s.testing import exit_guard
+from minik8s.testing.cluster import existing
+from minik8s.testing.cluster_handle import KubectlError
+
+_READY = "ready"
+_POLL_EVERY_S, _STOP_S = 0.2, 10.0
+
+
+def install(directory: Path, installation: Installation, report: Callable[[str], None]) -> None:
+    """Install an operator in a running cluster, and return when its programs are ready. Raises ClickException."""
+    cluster = existing(directory)
+    try:
+        applying.install(cluster, installation, report)
+        if installation.containers:
+            _start(directory, installation)
+    except (InstallError, KubectlError) as error:
+        if installation.containers:
+            with suppress(KubectlError):  # Without a program, they would refuse requests.
+                applying.delete_webhooks(cluster, installation)
+        raise click.ClickException(f"the cluster runs, but the operator does not: {error}") from error
+    if installation.containers and (reason := why_shared_ports(installation, cluster.record.engine)):
+        report(f"the operator uses the ports of this machine, because {reason}")
+    for container in installation.containers:
+        report(f"{container} runs as `{' '.join(container.command)}`; its log: {log_of(directory, container)}")
+    if not installation.containers:
+        report("the manifests of --install are applied")
+
+
+def _start(directory: Path, installation: Installation) -> None:
+    first = installation.containers[0]
+    file = directory / applying.FOLDER / f"{first.namespace}.{first.workload}.json"
+    with suppress(FileNotFoundError, msgspec.DecodeError):
+        process.stop([msgspec.json.decode(file.read_bytes(), type=process.Process)], _STOP_S)
+    line, pipe = [*PYTHON, "-m", __name__, str(directory)], subprocess.PIPE
+    with file.with_suffix(".log").open("wb") as log:
+        child = subprocess.Popen(line, stdin=pipe, stdout=pipe, stderr=log, start_new_session=True)
+    assert child.stdin and child.stdout
+    file.write_bytes(msgspec.json.encode(process.find(child.pid)))
+    with child.stdin:
+        child.stdin.write(msgspec.json.encode(installation))
+    with child.stdout:
+        response = child.stdout.read().decode()
+    if response != _READY:
+        child.wait()
+        raise InstallError(response or f"see {log.name}")
+    child.returncode = 0  # Python would warn that this process still runs. It is meant to.
+
+
+def _main(directory: Path) -> None:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    installation = msgspec.json.decode(sys.stdin.buffer.read(), type=Installation)
+    output = os.fdopen(os.dup(sys.stdout.fileno()), "w")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # `up` reads until no process has its pipe any more.
+    try:
+        cluster, state = existing(directory), read_state(directory)
+        with exit_guard.kill_at_exit() as mark, running(cluster, installation, {exit_guard.VARIABLE: mark}):
+            with output:
+                output.write(_READY)
+            while state and state.supervisor.is_alive():
+                sleep(_POLL_EVERY_S)
+    except (InstallError, KubectlError, ClusterError, OSError) as error:
+        if output.closed:
+            raise
+        with output:
+            output.write(str(error))
+
+
+if __name__ == "__main__":
+    _main(Path(sys.argv[1]))

@@ -1,0 +1,97 @@
+"""Completes the command line of `minik8s sweep` from the operator's repository, and reads its manifests."""
+
+import shlex
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import takewhile
+from pathlib import Path
+from typing import NamedTuple
+
+import click
+from click.core import ParameterSource
+
+from minik8s.cli.options.installation import InstallFlags, split_programs
+from minik8s.install import discovery
+from minik8s.install.errors import InstallError
+from minik8s.install.local_pod import why_shared_ports
+from minik8s.install.rendering import Document, render
+from minik8s.sweep.setup.scenario import Scenario
+
+
+class SweptProject(NamedTuple):
+    """What a sweep installs, applies and runs."""
+
+    install: InstallFlags
+    steps: Sequence[Path]
+    program: Sequence[str]
+
+
+def completed(given: SweptProject, namespace: str, *, has_crds: bool) -> SweptProject:
+    """Find what the command line leaves out, and print the whole command. Raises InstallError with all that is missing.
+
+    A program without --install is left as it is: it may be a script that needs no manifests.
+    """
+    install, steps, program = given
+    if program and (steps or not install.paths):
+        return given
+    if has_crds and not install.paths:
+        raise click.UsageError("Missing argument 'PROGRAM...': name the operator's command after `--`")
+    added, missing = [], []
+    documents: Sequence[Document] = []
+    for path in install.paths:
+        documents = [*documents, *render(path, namespace=namespace, values=install.values)]
+    if not install.paths:
+        paths, documents = discovery.find_manifests(Path())
+        install = replace(install, paths=paths)
+        added += [word for path in paths for word in ("--install", str(path))]
+    try:
+        steps = steps or [discovery.find_sample(Path(), documents)]
+        added += [] if given.steps else ["--apply", str(steps[0])]
+    except InstallError as error:
+        missing.append(str(error))
+    try:
+        program = program or discovery.find_program(Path(), documents)
+    except InstallError as error:
+        missing.append(str(error))
+    own = takewhile(lambda word: word not in ("--", *given.program[:1]), sys.argv[1:])
+    line = shlex.join(["minik8s", *own, *added])
+    if missing:
+        raise InstallError("\n".join([*missing, f"The command so far: {line}"]))
+    click.echo(f"{line} -- {shlex.join(program)}", err=True)
+    context = click.get_current_context()
+    for name, value in {"install": install.paths, "applied": not given.steps and steps[0], "program": program}.items():
+        if value and not context.params[name]:  # --save writes it, too.
+            context.params[name] = value
+            context.set_parameter_source(name, ParameterSource.COMMANDLINE)
+    return SweptProject(install, steps, program)
+
+
+def with_programs(scenario: Scenario, project: SweptProject, instances: int) -> Scenario:
+    """Return a scenario with the project's programs and installation, and print what replaces its containers."""
+    programs: Sequence[Sequence[str]] = split_programs(project.program)
+    if installation := project.install.load(programs, scenario.namespace):
+        programs = [container.command for container in installation.containers]
+        for container in installation.containers:
+            _report(f"{container} runs as `{shlex.join(container.command)}`")
+    return replace(
+        scenario, programs=[*programs] * instances, installation=installation, manifests=project.steps, report=_report
+    )
+
+
+def possible_clusters(scenario: Scenario, wanted: int) -> int:
+    """Return how many clusters can run at the same time, and print why if they are fewer. Raises InstallError."""
+    installation = scenario.installation
+    if not installation or not (reason := why_shared_ports(installation, scenario.engine)):
+        return wanted
+    if any("{port}" in word for program in scenario.programs for word in program):
+        return wanted
+    if len(scenario.programs) > len(installation.containers):
+        raise InstallError(f"--instances would share the ports of this machine, because {reason}")
+    if wanted > 1:
+        _report(f"one cluster runs at a time: the program uses the ports of this machine, because {reason}")
+    return 1
+
+
+def _report(line: str) -> None:
+    click.echo(line, err=True)

@@ -1,0 +1,51 @@
+"""Prepares the programs of a scenario for one cluster: their credentials, variables, ports and pods."""
+
+import os
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.install.local_pod import LocalPod
+from minik8s.kubectl.connection import kubeconfig
+from minik8s.sweep.setup.leases import ProgramLeases
+from minik8s.sweep.setup.program import Programs, SweptProgram
+from minik8s.sweep.setup.scenario import Scenario
+from minik8s.testing.cluster_handle import ClusterHandle
+from minik8s.testing.exit_guard import VARIABLE
+
+
+@contextmanager
+def programs_in(cluster: ClusterHandle, scenario: Scenario, leases: ProgramLeases, mark: str) -> Iterator[Programs]:
+    """Yield the programs, which are not started yet, and stop them at the end. `mark`: see `kill_at_exit`."""
+    directory = cluster.directory / "sweep"  # The files in `logs` are searched for crashes of components.
+    (directory / "tmp").mkdir(parents=True)  # Killed programs leave their files here, which end with the cluster.
+    certificates = Certificates(cluster.record, cluster.directory / "pki")
+    containers = scenario.installation.containers if scenario.installation else ()
+    with ExitStack() as stack:
+        programs = []
+        for number, command in enumerate(scenario.programs):
+            pod = None
+            if scenario.installation and containers:
+                container = containers[number % len(containers)]
+                pod = stack.enter_context(LocalPod(cluster, scenario.installation, container, number))
+                line, user, environment = pod.command, container.user, pod.environment | scenario.environment
+            else:
+                line, user, path = [*command], f"{scenario.user_prefix}:{number}", directory / f"kubeconfig-{number}"
+                kubeconfig.add(path, kubeconfig.entries("sweep", cluster.url, certificates.administrator(user)))
+                own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
+                environment = os.environ | scenario.environment | own
+            line = [_with_ports(word.replace("{kubeconfig}", environment["KUBECONFIG"])) for word in line]
+            log = directory / f"program-{number}.log"
+            programs.append(SweptProgram(line, environment | {VARIABLE: mark}, log, user, pod))
+        together = Programs(programs, leases, has_standby=len(programs) > max(len(containers), 1))
+        stack.callback(together.stop)
+        yield together
+
+
+def _with_ports(argument: str) -> str:
+    """Replace each `{port}` by a free port."""
+    while "{port}" in argument:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            argument = argument.replace("{port}", str(free.getsockname()[1]), 1)
+    return argument
