@@ -82,12 +82,13 @@ def test_fields_have_types_and_words_for_explain():
 
 
 def test_every_field_of_every_kind_is_described():
+    undescribed = (".JSONSchemaProps", ".ExternalDocumentation", ".version.Info", ".WatchEvent")
     bare = [
         f"{name}.{field}"
         for path in PATHS
         for name, schema in document(path)["components"]["schemas"].items()
         for field, value in schema.get("properties", {}).items()
-        if not value["description"] and not name.endswith((".JSONSchemaProps", ".ExternalDocumentation"))
+        if not value["description"] and not name.endswith(undescribed)
     ]
     # Upstream has no words for these either.
     assert set(bare) == {

@@ -24,7 +24,7 @@ def test_version_2_says_the_same_in_one_document():
 def test_what_is_no_object_in_a_schema_has_no_type():
     """Of a List, kubectl checks the items itself, by this document."""
     made = swagger([document("apis/apiextensions.k8s.io/v1")], "v1")["definitions"]
-    package = "io.k8s.api.apiextensions.v1"
+    package = "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1"
     fields = made[f"{package}.JSONSchemaProps"]["properties"]
     for field, name in (
         (fields["default"], "JSON"),
@@ -42,3 +42,24 @@ def test_of_a_kind_that_takes_anything_the_older_document_says_nothing():
     assert newer["properties"]["apiVersion"]["description"].startswith(
         "APIVersion defines the versioned schema of this"
     )
+
+
+def test_definitions_have_the_names_by_which_clients_know_them():
+    made = swagger((document(path) for path in PATHS), "v1")
+    kinds = {
+        name: [gvk["kind"] for gvk in definition.get("x-kubernetes-group-version-kind", ())]
+        for name, definition in made["definitions"].items()
+    }
+    for name in (
+        "apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceDefinition",
+        "kube-aggregator.pkg.apis.apiregistration.v1.APIServiceList",
+        "api.core.v1.PodList",
+        "api.autoscaling.v1.Scale",
+        "api.policy.v1.Eviction",
+        "api.authentication.v1.TokenRequest",
+        "apimachinery.pkg.apis.meta.v1.Status",
+    ):
+        assert kinds[f"io.k8s.{name}"] == [name.rpartition(".")[2]]
+    assert not [name for name in kinds if name.startswith(("io.k8s.api.apiextensions", "io.k8s.api.apiregistration"))]
+    listed = made["paths"]["/api/v1/nodes"]["get"]["responses"]["200"]["schema"]
+    assert listed == {"$ref": "#/definitions/io.k8s.api.core.v1.NodeList"}

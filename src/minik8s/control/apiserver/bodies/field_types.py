@@ -30,6 +30,7 @@ _SCALARS = {
 _INT64 = re.compile(
     "activeDeadlineSeconds|capacity|deletionGracePeriodSeconds|expirationSeconds|fsGroup|generation|gid|"
     "gracePeriodSeconds|int|ints|limitBytes|nodeAllocatableUpdatePeriodSeconds|observedGeneration|remainingItemCount|"
+    "(?:max|min)(?:Items|Length|Properties)|"
     "resourceSliceCount|revision|runAsGroup|runAsUser|seconds|sinceSeconds|sizeBytes|startingDeadlineSeconds|"
     "supplementalGroups|tailLines|terminationGracePeriodSeconds|tolerationSeconds|uid"
 )
@@ -56,6 +57,7 @@ _SPECIAL: dict[str, FieldType] = {
     "ConfigMap.binaryData": FieldType("map", item=_BYTES),
     "Secret.data": FieldType("map", item=_BYTES),
     "CertificateSigningRequestSpec.request": _BYTES,
+    "CertificateSigningRequestSpec.expirationSeconds": FieldType("int32"),
     "CertificateSigningRequestSpec.extra": _TEXTS,
     "CertificateSigningRequestStatus.certificate": _BYTES,
     "PodDisruptionBudgetStatus.disruptedPods": FieldType("map", item=FieldType("time")),

@@ -13,8 +13,8 @@ from hashlib import sha512
 from inspect import cleandoc
 
 import msgspec
-from lightkube.models import core_v1
-from lightkube.models.apiextensions_v1 import JSONSchemaProps
+from lightkube.models import authentication_v1, autoscaling_v1, core_v1, meta_v1, policy_v1
+from lightkube.models.version import Info
 
 from minik8s.api.merge_strategies import rule_of
 from minik8s.api.request import APPLY_PATCH, JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
@@ -26,8 +26,16 @@ from minik8s.control.apiserver.rest.discovery import group_path
 from minik8s.control.apiserver.rest.openapi_values import DEFAULTS, VALUES
 
 VERSION = "v1.36.0"
+_META = "io.k8s.apimachinery.pkg.apis.meta.v1"
+# The packages that are not below io.k8s.api. Clients know schemas by their names, for example to end a recursion.
+_GROUP_PACKAGES = {
+    "apiextensions": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions",
+    "apiregistration": "io.k8s.kube-aggregator.pkg.apis.apiregistration",
+    "meta": "io.k8s.apimachinery.pkg.apis.meta",
+    "version": "io.k8s.apimachinery.pkg.version",
+}
+_EXTENSIONS = f"{_GROUP_PACKAGES['apiextensions']}.v1"
 _PACKAGES = {
-    "meta_v1": "io.k8s.apimachinery.pkg.apis.meta.v1",
     "quantity": "io.k8s.apimachinery.pkg.api.resource.Quantity",
     "int-or-string": "io.k8s.apimachinery.pkg.util.intstr.IntOrString",
     "time": "io.k8s.apimachinery.pkg.apis.meta.v1.Time",
@@ -57,22 +65,39 @@ _PLAIN: dict[str, Document] = {
     "number": {"type": "number", "format": "double"},
     "int32": {"type": "integer", "format": "int32"},
     "int64": {"type": "integer", "format": "int64"},
-    "any": {"type": "object"},
 }
-# Fields of JSONSchemaProps that are not always objects. They have no type, because clients would reject others.
+_RAW = "io.k8s.apimachinery.pkg.runtime.RawExtension"
+# The components of fields without a model; _RAW for those that are not listed.
 _FREE = {
-    "additionalItems": "io.k8s.api.apiextensions.v1.JSONSchemaPropsOrBool",
-    "additionalProperties": "io.k8s.api.apiextensions.v1.JSONSchemaPropsOrBool",
-    "default": "io.k8s.api.apiextensions.v1.JSON",
-    "enum": "io.k8s.api.apiextensions.v1.JSON",
-    "example": "io.k8s.api.apiextensions.v1.JSON",
-    "items": "io.k8s.api.apiextensions.v1.JSONSchemaPropsOrArray",
+    "CustomResourceSubresources.status": f"{_EXTENSIONS}.CustomResourceSubresourceStatus",
+    "JSONSchemaProps.additionalItems": f"{_EXTENSIONS}.JSONSchemaPropsOrBool",
+    "JSONSchemaProps.additionalProperties": f"{_EXTENSIONS}.JSONSchemaPropsOrBool",
+    "JSONSchemaProps.default": f"{_EXTENSIONS}.JSON",
+    "JSONSchemaProps.dependencies": f"{_EXTENSIONS}.JSONSchemaPropsOrStringArray",
+    "JSONSchemaProps.enum": f"{_EXTENSIONS}.JSON",
+    "JSONSchemaProps.example": f"{_EXTENSIONS}.JSON",
+    "JSONSchemaProps.items": f"{_EXTENSIONS}.JSONSchemaPropsOrArray",
+    "ManagedFieldsEntry.fieldsV1": f"{_META}.FieldsV1",
 }
-_FREE_COMPONENTS = {
-    "io.k8s.api.apiextensions.v1.JSON": {"description": "Any value of JSON."},
-    "io.k8s.api.apiextensions.v1.JSONSchemaPropsOrArray": {"description": "A schema, or a list of schemas."},
-    "io.k8s.api.apiextensions.v1.JSONSchemaPropsOrBool": {"description": "A schema, or whether anything is allowed."},
+# Those that are not always objects have no type, because clients would reject other values.
+_FREE_COMPONENTS: dict[str, Document] = {
+    f"{_EXTENSIONS}.CustomResourceSubresourceStatus": {"description": "Enables the status.", "type": "object"},
+    f"{_EXTENSIONS}.JSON": {"description": "Any value of JSON."},
+    f"{_EXTENSIONS}.JSONSchemaPropsOrArray": {"description": "A schema, or a list of schemas."},
+    f"{_EXTENSIONS}.JSONSchemaPropsOrBool": {"description": "A schema, or whether anything is allowed."},
+    f"{_EXTENSIONS}.JSONSchemaPropsOrStringArray": {"description": "A schema, or a list of names of fields."},
+    f"{_META}.FieldsV1": {"description": "A set of fields, as a tree of their names.", "type": "object"},
+    f"{_META}.Patch": {"description": "The body of a PATCH request.", "type": "object"},
+    _RAW: {"description": "An object of any kind.", "type": "object"},
 }
+# The kinds of requests and responses that are no resources, with their groups. All have the version v1.
+_OF_SUBRESOURCES = {
+    "eviction": ("policy", policy_v1.Eviction),
+    "scale": ("autoscaling", autoscaling_v1.Scale),
+    "token": ("authentication.k8s.io", authentication_v1.TokenRequest),
+}
+_OF_ALL_GROUPS = (meta_v1.APIResourceList, meta_v1.DeleteOptions, meta_v1.Status, meta_v1.WatchEvent)
+_OF_DISCOVERY = (meta_v1.APIGroup, meta_v1.APIGroupList, meta_v1.APIVersions)  # published with the core group
 _PATCH_TYPES = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, APPLY_PATCH)
 _REFERENCE = "#/components/schemas/"
 _ITEM = re.compile(r"^\* \*\*(\w+)\*\* ``[^`]*`` - (.*?)(?=^\* \*\*\w+\*\* ``|\Z)", re.MULTILINE | re.DOTALL)
@@ -133,11 +158,52 @@ def render(members: Sequence[Resource], version: str = VERSION) -> Document:
         elif name not in components:  # The model is that of another version or kind.
             components[name] = _component(resource.model)
         components[name] = components[name] | {"x-kubernetes-group-version-kind": [_gvk(resource)]}
+        if _has_list(resource):
+            components[_list_name_of(resource)] = _list_component(resource)
+    _collect_other_kinds(members, components)
     return {
         "openapi": "3.0.0",
         "info": {"title": "Kubernetes", "version": version},
         "paths": paths,
         "components": {"schemas": dict(sorted(components.items()))},
+    }
+
+
+def _collect_other_kinds(members: Sequence[Resource], components: dict[str, Document]) -> None:
+    """Adds the components of the requests and responses of these resources that are no resources themselves."""
+    subresources = {name for resource in members for name in resource.subresources}
+    kinds = [kind for name, kind in _OF_SUBRESOURCES.items() if name in subresources]
+    kinds += [("", model) for model in _OF_ALL_GROUPS]
+    if any(not resource.group for resource in members):
+        kinds += [("", model) for model in _OF_DISCOVERY]
+        _collect(FieldType("object", model=Info), components)
+    for group, model in kinds:
+        _collect(FieldType("object", model=model), components)
+        gvk = {"group": group, "kind": model.__name__, "version": "v1"}
+        components[_name(model)] = _component(model) | {"x-kubernetes-group-version-kind": [gvk]}
+    components[f"{_META}.Patch"] = _FREE_COMPONENTS[f"{_META}.Patch"]
+
+
+def _has_list(resource: Resource) -> bool:
+    return resource.is_stored or "list" in resource.verbs
+
+
+def _list_kind(resource: Resource) -> str:
+    return (resource.custom and resource.custom.list_kind) or f"{resource.kind}List"
+
+
+def _list_name_of(resource: Resource) -> str:
+    return f"{_name_of(resource).rpartition('.')[0]}.{_list_kind(resource)}"
+
+
+def _list_component(resource: Resource) -> Document:
+    items = {"description": "The objects.", "type": "array", "items": {"$ref": _REFERENCE + _name_of(resource)}}
+    return {
+        "description": f"A list of objects of the kind {resource.kind}.",
+        "type": "object",
+        "required": ["items"],
+        "properties": _component(core_v1.PodList)["properties"] | {"items": items},
+        "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": _list_kind(resource)}],
     }
 
 
@@ -171,7 +237,7 @@ def _paths(resource: Resource) -> Document:
 
 
 def _operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> Document:
-    schema = {"$ref": _REFERENCE + _name_of(resource)}
+    schema = {"$ref": _REFERENCE + (_list_name_of(resource) if action == "list" else _name_of(resource))}
     operation: Document = {
         "tags": [resource.api_version.replace("/", "_")],
         "x-kubernetes-action": action,
@@ -182,7 +248,7 @@ def _operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> 
         operation["parameters"] = [
             _parameter(name, "query") for name in ("dryRun", "fieldManager", "fieldValidation", "pretty")
         ]
-        body_schema = schema if action != "patch" else {"type": "object"}
+        body_schema = schema if action != "patch" else {"$ref": f"{_REFERENCE}{_META}.Patch"}
         operation["requestBody"] = {"required": True, "content": {kind: {"schema": body_schema} for kind in accepts}}
     return operation
 
@@ -197,15 +263,18 @@ def _gvk(resource: Resource) -> Document:
 
 def _name(model: type[msgspec.Struct]) -> str:
     """Returns the component name of a model, as upstream: `io.k8s.api.core.v1.Pod`."""
-    module = model.__module__.rpartition(".")[2]
-    package = _PACKAGES.get(module) or f"io.k8s.api.{module.replace('_', '.')}"
-    return f"{package}.{model.__name__}"
+    group, _, version = model.__module__.rpartition(".")[2].partition("_")
+    return ".".join(filter(None, (_package(group), version, model.__name__)))
+
+
+def _package(group: str) -> str:
+    return _GROUP_PACKAGES.get(group) or f"io.k8s.api.{group}"
 
 
 def _name_of(resource: Resource) -> str:
     """Returns the component name of a resource. For custom kinds it begins with the group: `com.example.v1.Gadget`."""
     if not resource.custom:
-        return f"io.k8s.api.{resource.group.partition('.')[0] or 'core'}.{resource.version}.{resource.kind}"
+        return f"{_package(resource.group.partition('.')[0] or 'core')}.{resource.version}.{resource.kind}"
     return f"{'.'.join(reversed(resource.group.split('.')))}.{resource.version}.{resource.kind}"
 
 
@@ -223,8 +292,14 @@ def _collect(shape: FieldType, components: dict[str, Document]) -> None:
         components[_name(shape.model)] = _component(shape.model)
         for field in fields_of(shape.model).values():
             _collect(field.shape, components)
-        if shape.model is JSONSchemaProps:
-            components.update(_FREE_COMPONENTS)
+            if free := _free_name(shape.model, field):
+                components[free] = _FREE_COMPONENTS[free]
+
+
+def _free_name(model: type[msgspec.Struct], field: Field) -> str:
+    """Returns the component of a field whose values have no model, or ""."""
+    is_any = (field.shape.item or field.shape).form == "any"
+    return _FREE.get(f"{model.__name__}.{field.name}", _RAW if is_any else "")
 
 
 def _common() -> Document:
@@ -252,11 +327,15 @@ def _component(model: type[msgspec.Struct]) -> Document:
 
 
 def _property(model: type[msgspec.Struct], field: Field, description: str) -> Document:
-    schema = _schema(field.shape)
     place = f"{model.__name__}.{field.name}"
-    if model is JSONSchemaProps and (free := _FREE.get(field.name)):
-        reference = {"$ref": _REFERENCE + free}
-        schema = {"type": "array", "items": reference} if field.shape.form == "list" else reference
+    if free := _free_name(model, field):
+        schema: Document = {"$ref": _REFERENCE + free}
+        if field.shape.form == "list":
+            schema = {"type": "array", "items": schema}
+        elif place == "JSONSchemaProps.dependencies":
+            schema = {"type": "object", "additionalProperties": schema}
+    else:
+        schema = _schema(field.shape)
     if "$ref" in schema:
         schema = {"allOf": [schema]}  # Keywords next to a `$ref` are ignored, so it is wrapped.
     rule = rule_of(model, field.name)
