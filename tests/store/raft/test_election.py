@@ -103,3 +103,18 @@ def test_fresh_members_have_a_leader_within_a_second_and_another_within_one_of_i
     for member in others:
         cluster.cores[member].on_disconnected(leader)
     assert elected_after_s(others) < 1
+
+
+def test_two_members_that_ask_for_pre_votes_at_once_do_not_split_the_vote():
+    cluster = HandCluster("LFG")
+    cluster.clock.at_s += 5
+    for member in "FG":
+        cluster.tick(member)
+    for _ in range(4):  # Their messages cross.
+        sent = len(cluster.waiting("G", "F"))
+        cluster.deliver("F", "G")
+        cluster.deliver("G", "F", sent)
+    assert [(cluster.cores[member].is_leader(), cluster.cores[member].term()) for member in "FG"] == [
+        (False, 1),
+        (True, 1),
+    ]

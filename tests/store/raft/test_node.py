@@ -20,6 +20,9 @@ from minik8s.store.raft.errors import (
     TooManyProposals,
 )
 from minik8s.store.raft.node import RaftNode
+from tests.sim.store import virtual_loop
+from tests.sim.store.test_changes import started, stop
+from tests.sim.store.world import CALM, World
 from tests.store.raft.members import Ledger, Members, configs
 from tests.waiting import until
 
@@ -130,16 +133,18 @@ def test_without_a_majority_a_write_surely_did_not_happen_and_a_read_times_out(t
     run(scenario())
 
 
-def test_a_write_whose_leader_lost_the_majority_has_an_unknown_outcome(tmp_path):
+def test_a_write_whose_leader_lost_the_majority_has_an_unknown_outcome():
     async def scenario():
-        async with Members(configs(tmp_path, "abc", propose_timeout_s=0.5)) as cluster:
-            leader = await cluster.leader()
-            for name in [name for name in cluster.nodes if name != leader.name]:
-                await cluster.stop(name)
-            with pytest.raises(ProposalTimeout):
-                await leader.propose(b"x")
+        world = World(1, 3, CALM)
+        leader = await started(world)
+        for name in [name for name in world.names if name != leader.name]:
+            await world.crash(name)
+        assert leader.is_leader  # In virtual time, it cannot have stepped down yet.
+        with pytest.raises(ProposalTimeout):
+            await leader.propose(b"x")
+        await stop(world)
 
-    run(scenario())
+    virtual_loop.run(scenario())
 
 
 def test_what_cannot_be_taken_is_refused_at_once(tmp_path):
@@ -159,7 +164,7 @@ def test_what_cannot_be_taken_is_refused_at_once(tmp_path):
 
 def test_a_large_command_passes(tmp_path):
     async def scenario():
-        async with Members(configs(tmp_path, "abc")) as cluster:
+        async with Members(configs(tmp_path, "abc", propose_timeout_s=100)) as cluster:
             leader = await cluster.leader()
             follower = next(node for node in cluster.nodes.values() if node is not leader)
             big = random.Random(1).randbytes(2 << 20)

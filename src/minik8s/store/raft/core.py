@@ -210,6 +210,9 @@ class RaftCore(Peers):
             self._send(peer, StaleTerm(self.term()))
         elif not self._is_content() and self._is_up_to_date(message.last_index, message.last_term):
             self._send(peer, PreVoteReply(message.term, message.round))
+            # If both asked at once and both stood, each would vote for itself. The order is the same for both.
+            if message.last_index != self.journal.last_index or peer > self.config.name:
+                self.elections.end_pre_vote()
 
     def _on_request_vote(self, peer: str, message: RequestVote) -> None:
         if message.term < self.term():

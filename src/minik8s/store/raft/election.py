@@ -63,6 +63,10 @@ class Elections:
         self._supporters = {self._config.name}
         return self._round
 
+    def end_pre_vote(self) -> None:
+        """Give up the current round of PreVote, in favour of another member."""
+        self._round += 1
+
     def count_pre_vote(self, peer: str, *, term: int, round_number: int, configuration: ClusterConfiguration) -> bool:
         """Record that a peer would vote for this member. Returns True once in a round, when a majority would."""
         if round_number != self._round or term != self._round_term or configuration.is_majority(self._supporters):
