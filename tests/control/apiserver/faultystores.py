@@ -1,6 +1,7 @@
 """Stores that fail: whose answers get lost, or whose watch breaks."""
 
 import asyncio
+import copy
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -18,11 +19,13 @@ class FaultyStore:
         self._faults = faults
         self._between = between
         self.txns = 0
+        self.lost: list[Any] = []  # the transactions that did not arrive
 
     async def txn(self, request: Any) -> Any:
         self.txns += 1
         fault = self._faults.get(self.txns)
         if fault == LOST_BEFORE:
+            self.lost.append(copy.deepcopy(request))
             raise StoreError("UNAVAILABLE", "etcdserver: request timed out")
         answer = await self._store.txn(request)
         if fault == LOST_AFTER:

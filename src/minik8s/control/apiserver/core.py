@@ -107,7 +107,9 @@ class Core:
         self.served = ServedResources((*resources.ALL, *removed))
         self.definitions = Definitions(self.served)
         self.cache = WatchCache(store, stored, rng=rng, definer=self.definitions, config=config.watch_cache)
-        self.registry = Registry(store, rng=rng, recent=RecentObjects(self.cache.recall))
+        self.registry = Registry(
+            store, rng=rng, recent=RecentObjects(self.cache.recall), known_revision=lambda: self.cache.revision
+        )
         policy = RbacPolicy(self.cache)
         decider = config.authorization_webhook
         webhook = WebhookAuthorizer(decider, clock=clock, rng=rng) if decider else None

@@ -27,6 +27,7 @@ _IGNORED = (
     "minions/",
     "ranges/",
     "services/endpoints/",
+    "write_fence",
 )
 """Objects that describe running components, or are derived from others."""
 _METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")

@@ -9,6 +9,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.resources import CONFIGMAPS
 from minik8s.control.apiserver.storage.registry import GuardFailed, Registry, Rewrite, Superseded, UniqueValueTaken
 from minik8s.control.apiserver.storage.stored_object import key_of, prefix_of
+from minik8s.wire.etcd.rpc_pb2 import CompactionRequest
 from tests.control.apiserver.faultystores import LOST_AFTER, LOST_BEFORE, FaultyStore
 from tests.control.apiserver.harness import local_store, scenario
 from tests.control.apiserver.storage.documents import document
@@ -92,26 +93,58 @@ async def test_a_create_whose_answer_was_lost_is_found_by_reading_it_back():
 
 
 @scenario
-async def test_a_create_that_cannot_be_proven_is_a_timeout_and_is_sent_once():
+async def test_a_create_that_did_not_arrive_is_sent_again_and_its_first_attempt_cannot_succeed_later():
     async with local_store() as store:
         faulty = FaultyStore(store, {1: LOST_BEFORE})
-        with pytest.raises(StatusError) as caught:
-            await made(faulty, look_timeout_s=0.1).create(KEY, document())
-        assert (caught.value.reason, faulty.txns) == ("Timeout", 1)
+        objects = made(faulty)
+        await objects.delete(await objects.create(KEY, document()))
+        assert not (await store.txn(faulty.lost[0])).succeeded
+
+
+@pytest.mark.parametrize("others", [0, 126, 300])
+@scenario
+async def test_a_create_whose_object_is_already_deleted_is_found_in_the_history(others):
+    async with local_store() as store:
+        plain, created = made(store), []
+        for number in range(others):
+            await plain.create(key_of(CONFIGMAPS, "other", str(number)), document())
+
+        async def deleted():
+            created.append(await plain.get(KEY))
+            await plain.delete(created[0])
+
+        assert [await made(FaultyStore(store, {1: LOST_AFTER}, deleted)).create(KEY, document())] == created
+        assert await plain.get(KEY) is None
 
 
 @scenario
-async def test_a_create_that_another_object_may_have_followed_is_a_timeout():
+async def test_a_deletion_whose_answer_was_lost_does_not_hit_the_next_object_of_that_name():
+    async with local_store() as store:
+        plain = made(store)
+        first = await plain.create(KEY, document())
+        faulty = FaultyStore(store, {1: LOST_AFTER}, lambda: plain.create(KEY, document(x="next")))
+        assert await made(faulty).delete(first) == first.revision + 1
+
+
+@scenario
+async def test_a_write_is_a_timeout_while_the_store_has_no_leader():
+    async with local_store() as store:
+        faulty = FaultyStore(store, dict.fromkeys(range(1, 1000), LOST_BEFORE))
+        with pytest.raises(StatusError) as caught:
+            await made(faulty, settle_timeout_s=0.05).create(KEY, document())
+        assert caught.value.reason == "Timeout"
+
+
+@scenario
+async def test_a_write_is_a_timeout_if_its_history_is_compacted():
     async with local_store() as store:
         plain = made(store)
 
-        async def replaced():
-            mine = await plain.get(KEY)
-            await plain.delete(mine)
-            await plain.create(KEY, document(x="another"))
+        async def compacted():
+            await store.compact(CompactionRequest(revision=await plain.delete(await plain.get(KEY))))
 
         with pytest.raises(StatusError) as caught:
-            await made(FaultyStore(store, {1: LOST_AFTER}, replaced)).create(KEY, document())
+            await made(FaultyStore(store, {1: LOST_AFTER}, compacted)).create(KEY, document())
         assert caught.value.reason == "Timeout"
 
 
@@ -121,11 +154,10 @@ async def test_an_update_or_deletion_whose_answer_was_lost_happens_once(fault):
     async with local_store() as store:
         created = await made(store).create(KEY, document(x="1"))
         updated = await made(FaultyStore(store, {1: fault})).update(created, document(x="2"))
-        assert updated.revision == created.revision + 1
+        assert updated.version == 2
         assert await made(store).get(KEY) == updated
-        await made(FaultyStore(store, {1: fault})).delete(updated)
+        await made(FaultyStore(store, {2: fault})).delete(updated)
         assert await made(store).get(KEY) is None
-        assert await made(store).current_revision() == created.revision + 2
 
 
 @scenario
@@ -140,7 +172,7 @@ async def test_an_update_that_another_beat_is_superseded_although_its_answer_was
 
 
 @scenario
-async def test_an_update_that_may_have_been_overwritten_is_a_timeout():
+async def test_an_update_that_was_overwritten_before_its_answer_was_lost_has_succeeded():
     async with local_store() as store:
         plain = made(store)
         created = await plain.create(KEY, document(x="1"))
@@ -148,9 +180,8 @@ async def test_an_update_that_may_have_been_overwritten_is_a_timeout():
         async def overwritten():
             await plain.update(await plain.get(KEY), document(x="theirs"))
 
-        with pytest.raises(StatusError) as caught:
-            await made(FaultyStore(store, {1: LOST_AFTER}, overwritten)).update(created, document(x="ours"))
-        assert caught.value.reason == "Timeout"
+        ours = await made(FaultyStore(store, {1: LOST_AFTER}, overwritten)).update(created, document(x="ours"))
+        assert (ours.revision, (await plain.get(KEY)).version) == (created.revision + 1, 3)
 
 
 @scenario

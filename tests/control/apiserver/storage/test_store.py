@@ -12,6 +12,7 @@ import pytest
 
 from minik8s.api.request import Request
 from minik8s.control.apiserver.core import Core, CoreConfig, is_progress_sound
+from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.store import (
     EtcdConfig,
     EtcdStore,
@@ -23,7 +24,9 @@ from minik8s.control.apiserver.storage.store import (
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.control.apiserver.faultystores import LOST_AFTER, LOST_BEFORE, FaultyStore
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, running, scenario
+from tests.control.apiserver.storage.documents import document
 from tests.ports import free_port
 from tests.store.serving import serving
 from tests.waiting import until
@@ -78,6 +81,25 @@ async def test_a_dead_endpoint_is_passed_over_by_reads_and_writes(etcd):
         await store.status()
     async with store_at(dead, etcd.address) as writer:
         assert (await writer.txn(PUT)).succeeded
+
+
+@pytest.mark.slow
+@scenario
+async def test_writes_whose_responses_were_lost_are_decided_on_a_stock_etcd(etcd):
+    async with store_at(etcd.address) as store:
+        await until(store.status, failures=StoreError)
+        plain, key = Registry(store, rng=random.Random(1)), b"/registry/configmaps/default/a"
+
+        async def deleted():
+            await plain.delete(await plain.get(key))
+
+        faulty = FaultyStore(store, {1: LOST_AFTER}, deleted)
+        assert (await Registry(faulty, rng=random.Random(2)).create(key, document())).revision == 2
+        assert await plain.get(key) is None
+        faulty = FaultyStore(store, {2: LOST_BEFORE})  # The first one only learns of the new fence.
+        await Registry(faulty, rng=random.Random(3)).create(key, document())
+        await deleted()
+        assert not (await store.txn(faulty.lost[0])).succeeded
 
 
 @scenario

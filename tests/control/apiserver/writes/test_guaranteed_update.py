@@ -118,7 +118,7 @@ async def test_the_newest_is_deleted_by_its_revision():
 
 
 @scenario
-async def test_a_write_that_may_have_happened_is_not_made_again():
+async def test_a_write_that_has_happened_before_its_response_was_lost_is_not_made_again():
     async with local_store() as store:
         faults: dict[int, str] = {}
         async with local_core(store=store) as other:
@@ -132,9 +132,8 @@ async def test_a_write_that_may_have_happened_is_not_made_again():
                 await client.create("configmaps", {"metadata": {"name": "a", "finalizers": ["a/b"]}})
                 faults[faulty.txns + 1] = LOST_AFTER
                 add = [{"op": "add", "path": "/metadata/finalizers/-", "value": "c/d"}]
-                with pytest.raises(StatusError) as refusal:
-                    await client.patch("configmaps", "a", add, JSON_PATCH)
-                assert refusal.value.reason == "Timeout"
+                patched = await client.patch("configmaps", "a", add, JSON_PATCH)
+                assert "data" not in patched  # The response has the object as this write left it.
                 found = await client.call("get", "configmaps", "a")
                 assert found["metadata"]["finalizers"] == ["a/b", "c/d"]
 

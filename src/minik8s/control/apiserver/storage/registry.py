@@ -1,28 +1,22 @@
-"""Reads and writes objects in the store, with optimistic concurrency, and resolves writes with an unknown outcome.
+"""Reads and writes objects in the store, with optimistic concurrency.
 
-Called by the write pipeline and `reader`; calls `store`. `stored_object` defines keys and values.
-
-Unknown outcomes (the connection failed before the response): an update or delete is guarded by the revision that it
-replaces. That guard can succeed only once, so sending the request again is safe, and shows the outcome. A create is
-guarded by the absence of the key, which can succeed twice (created, deleted, created). So it is never sent again; the
-key is read until the new value appears. If the outcome stays unknown, the client gets 504 Timeout, never success or
-failure.
+Called by the write pipeline and `reader`; calls `store`, and `fenced_writes` to execute each write exactly once.
+`stored_object` defines keys and values. If the outcome of a write stays unknown, because the store has no leader, the
+client gets 504 Timeout, never success or failure.
 """
 
-import asyncio
 import random
-from asyncio import sleep
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.storage.fenced_writes import FencedWrites
 from minik8s.control.apiserver.storage.recent_objects import RecentObjects
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.control.apiserver.storage.stored_object import CLAIMS, ROOT, StoredObject, encode, prefix_end, stored_as
-from minik8s.kit.data.backoff import Backoff
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 _WRITE_ID_HEX_DIGITS = 16
@@ -73,14 +67,14 @@ class Registry:
         *,
         rng: random.Random,
         recent: RecentObjects | None = None,
+        known_revision: Callable[[], int] = lambda: 0,
         settle_timeout_s: float = 8.0,
-        look_timeout_s: float = 3.0,
     ) -> None:
+        """`known_revision` returns a recent revision of the store, from which on the outcome of a write is searched."""
         self.store = store
         self._recent = recent or RecentObjects()
         self._rng = rng
-        self._settle_timeout_s = settle_timeout_s  # how long to retry an update or delete with unknown outcome
-        self._look_timeout_s = look_timeout_s  # how long to look for the result of a create with unknown outcome
+        self._writes = FencedWrites(store, rng=rng, known_revision=known_revision, settle_timeout_s=settle_timeout_s)
 
     async def get(self, key: bytes) -> StoredObject | None:
         """Returns the newest state of an object (linearizable), or None if it does not exist."""
@@ -135,12 +129,7 @@ class Registry:
         for each in guards:
             _if_at(txn, each.key, each.revision)
             txn.failure.add(request_range={"key": each.key})
-        try:
-            response = await self.store.txn(txn)
-        except StoreError as error:
-            if not error.is_outcome_unknown:
-                raise status_error(error) from error
-            return await self._look_for(key, value, error)
+        response = await self._commit(txn)
         if response.succeeded:
             revision = response.header.revision
             self._note(also_write, values, revision)
@@ -185,19 +174,12 @@ class Registry:
         also_delete = tuple(also_delete)
         _remove(also_delete, txn)
         values = self._add(also_write, txn)
-        response, repeated = await self._repeat(txn)
+        response = await self._commit(txn)
         if response.succeeded:
             self._forget(also_delete, response.header.revision)
             self._note(also_write, values, response.header.revision)
             updated = StoredObject(old.key, value, response.header.revision, old.created, old.version + 1)
             return self._recent.written(updated)
-        current = _current(response)
-        if repeated:
-            if current and current.value == value:
-                return current
-            if not (current and current.created == old.created and current.version == old.version + 1):
-                # There was more than one write since `old`, and this one may be among them.
-                raise errors.timeout("the store did not report if the write succeeded")
         self._learn(also_write, response)
         raise _refusal(response, acquire, expected=old)
 
@@ -206,14 +188,11 @@ class Registry:
         txn = _txn(old.key, old.revision, put=None, release=release)
         also_delete = tuple(also_delete)
         _remove(also_delete, txn)
-        response, repeated = await self._repeat(txn)
+        response = await self._commit(txn)
         if response.succeeded:
             self._forget((old.key, *also_delete), response.header.revision)
             return response.header.revision
-        current = _current(response)
-        if repeated and current is None:
-            return response.header.revision  # The object was deleted meanwhile, as requested.
-        raise Superseded(current)
+        raise Superseded(_current(response))
 
     def _add(self, also_write: Sequence[Rewrite], txn: rpc.TxnRequest) -> list[bytes]:
         """Adds the replacement of other objects to a transaction. Returns their encoded values."""
@@ -253,44 +232,11 @@ class Registry:
         except StoreError as error:
             raise status_error(error) from error
 
-    async def _repeat(self, txn: rpc.TxnRequest) -> tuple[rpc.TxnResponse, bool]:
-        """Sends a transaction until its outcome is known.
-
-        Returns the response, and whether it took more than one attempt. Its guard must be one that can succeed only
-        once.
-        """
-        loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + self._settle_timeout_s
-        backoff = Backoff(self._rng)
-        repeated = False
-        while True:
-            try:
-                return await self.store.txn(txn), repeated
-            except StoreError as error:
-                if not error.is_outcome_unknown:
-                    raise status_error(error) from error
-                if loop.time() > deadline_s:
-                    raise errors.timeout(f"the store did not report if the write succeeded: {error.text}") from error
-            repeated = True
-            await sleep(backoff.next_s())
-
-    async def _look_for(self, key: bytes, value: bytes, cause: StoreError) -> StoredObject:
-        """Returns the object if a create with an unknown outcome turns out to have succeeded."""
-        loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + self._look_timeout_s
-        backoff = Backoff(self._rng)
-        while loop.time() < deadline_s:
-            try:
-                response = await self.store.range(rpc.RangeRequest(key=key, limit=1))
-            except StoreError as error:
-                cause = error
-            else:
-                if response.kvs and response.kvs[0].value == value:
-                    return stored_as(response.kvs[0])
-                if response.kvs:
-                    break  # Another object: this one was never created, or has been deleted.
-            await sleep(backoff.next_s())
-        raise errors.timeout(f"the store did not report if the write succeeded: {cause.text}") from cause
+    async def _commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
+        try:
+            return await self._writes.commit(txn)
+        except StoreError as error:
+            raise status_error(error) from error
 
 
 def _txn(

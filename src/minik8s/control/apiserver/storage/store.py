@@ -5,8 +5,9 @@ InProcessStore wraps a store object, for tests and simulation. Failures of both 
 
 EtcdStore sends requests to one endpoint until that fails, then to the next. A read that failed with Unavailable is
 retried at every endpoint until the request times out. A write is sent only once, because it may have happened;
-`registry` finds out. Only a write that certainly reached no member is sent to another endpoint. With `follows_members`,
-the endpoints follow the member list of the store, and it returns to the first endpoint when that is healthy again.
+`fenced_writes` finds out. Only a write that certainly reached no member is sent to another endpoint. Calls that
+`leader_changes` gives up fail with Unavailable. With `follows_members`, the endpoints follow the member list of the
+store, and it returns to the first endpoint when that is healthy again.
 """
 
 import asyncio
@@ -18,6 +19,7 @@ from typing import Any, Protocol
 import msgspec
 from google.protobuf.message import Message
 
+from minik8s.control.apiserver.storage.leader_changes import LeaderChanges
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
@@ -165,12 +167,17 @@ class EtcdStore:
         self._left: list[Channel] = []
         """Connections to removed members, which may still have running requests."""
         self._following: asyncio.Task[None] | None = None
+        self._leader_changes = LeaderChanges(lambda: self._channels, self._abandon)
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
-        return rpc.RangeResponse.FromString(await self._read("KV/Range", request))
+        response = rpc.RangeResponse.FromString(await self._read("KV/Range", request))
+        self._leader_changes.term = response.header.raft_term
+        return response
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        return rpc.TxnResponse.FromString(await self._write("KV/Txn", request))
+        response = rpc.TxnResponse.FromString(await self._write("KV/Txn", request))
+        self._leader_changes.term = response.header.raft_term
+        return response
 
     async def compact(self, request: rpc.CompactionRequest) -> rpc.CompactionResponse:
         return rpc.CompactionResponse.FromString(await self._write("KV/Compact", request))
@@ -190,6 +197,7 @@ class EtcdStore:
         if self._following:
             self._following.cancel()
             await asyncio.wait([self._following])
+        await self._leader_changes.close()
         for channel in (*self._channels, *self._left):
             await channel.close()
 
@@ -242,7 +250,8 @@ class EtcdStore:
         while True:
             channel = self._channels[self._current]
             try:
-                response = await channel.call(path, data, timeout_s=timeout_s)
+                with self._leader_changes.waiting_for(channel):
+                    response = await channel.call(path, data, timeout_s=timeout_s)
             except RpcError as error:
                 left_s = deadline_s - loop.time()
                 has_failed = error.code in _ENDPOINT_FAILED
@@ -265,10 +274,18 @@ class EtcdStore:
         if self._channels[self._current] is channel and len(self._channels) > 1:
             self._current = (self._current + 1) % len(self._channels)
 
+    async def _abandon(self, stuck: Channel, better: Channel) -> None:
+        """Ends the calls and watches of a channel, and continues at the endpoint of `better`, which may be the same."""
+        if stuck in self._channels and better in self._channels:
+            self._current = self._channels.index(better)
+            # A new channel, so that the failures of the old one do not make `_leave` switch again.
+            self._channels[self._channels.index(stuck)] = self._channel(stuck.address)
+        await stuck.close()
+
     def _answered(self, channel: Channel) -> None:
         """Logs a change of the endpoint, only after a response: failing endpoints change several times a second."""
         if channel is self._channels[self._current]:
-            if self._answering:
+            if self._answering and self._answering.address != channel.address:
                 log.info("store endpoint changed", left=self._answering.address, now=channel.address)
             self._answering = channel
 

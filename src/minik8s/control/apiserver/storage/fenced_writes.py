@@ -1,0 +1,128 @@
+"""Executes the transaction of a write exactly once, also if the connection to the store fails before its response.
+
+Called by `registry`. It needs nothing but etcd's API. Every transaction has one more condition: the *fence*, a key that
+all API servers share, is unchanged. After a lost response:
+
+1. The fence is written. From then on the transaction cannot succeed, wherever it is still on its way.
+2. The history of the object's key up to that revision shows whether it has succeeded.
+3. If it has not, it is sent again with the new fence.
+
+So the outcome is known as soon as the store has a leader. The other writes in flight fail at the new fence, too, and
+are sent again. Sending a transaction again without a fence is not safe: a create could succeed twice, if the object is
+deleted in between.
+"""
+
+import asyncio
+import random
+from asyncio import sleep
+from collections.abc import Callable
+from itertools import pairwise
+
+from minik8s.api import errors
+from minik8s.control.apiserver.storage.store import Store, StoreError
+from minik8s.control.apiserver.storage.stored_object import ROOT
+from minik8s.kit.data.backoff import Backoff
+from minik8s.wire.etcd import rpc_pb2 as rpc
+
+FENCE_KEY = ROOT + b"write_fence"
+_READS_MAX = 128  # in one transaction, as etcd allows by default
+
+
+class FencedWrites:
+    """Sends the write transactions of one API server. `known_revision` returns any revision that the store has had."""
+
+    def __init__(
+        self, store: Store, *, rng: random.Random, known_revision: Callable[[], int], settle_timeout_s: float
+    ) -> None:
+        self._store = store
+        self._rng = rng
+        self._known_revision = known_revision
+        self._settle_timeout_s = settle_timeout_s
+        self._fence = 0  # the revision of the fence, as last seen; 0 while the key does not exist
+
+    async def commit(self, txn: rpc.TxnRequest) -> rpc.TxnResponse:
+        """Executes a transaction. If it succeeds, the response may have nothing but its revision.
+
+        Its first condition must be the revision of a key, and its first operation must delete that key or put a value
+        that no other write has. Raises StoreError if it was not executed, and StatusError Timeout if that stays unknown
+        for `settle_timeout_s`.
+        """
+        guard = txn.compare.add(key=FENCE_KEY, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL)
+        txn.failure.add(request_range={"key": FENCE_KEY})
+        backoff: Backoff | None = None
+        deadline_s = 0.0
+        while True:
+            guard.mod_revision, since = self._fence, self._known_revision()
+            try:
+                response = await self._store.txn(txn)
+            except StoreError as error:
+                if not error.is_outcome_unknown:
+                    raise
+                loop = asyncio.get_running_loop()
+                if backoff is None:
+                    backoff, deadline_s = self._backoff(), loop.time() + self._settle_timeout_s
+                else:
+                    await sleep(backoff.next_s())
+                if revision := await self._settle(txn, since, deadline_s, error):
+                    return rpc.TxnResponse(succeeded=True, header={"revision": revision})
+                if loop.time() >= deadline_s:
+                    raise
+                continue
+            if response.succeeded:
+                return response
+            self._fence = _revision_in(response.responses.pop())
+            if self._fence == guard.mod_revision:
+                return response
+
+    async def _settle(self, txn: rpc.TxnRequest, since: int, deadline_s: float, cause: StoreError) -> int:
+        """Returns the revision of a transaction that was sent after revision `since`; 0 if it will never have one."""
+        backoff = self._backoff()
+        try:
+            async with asyncio.timeout_at(deadline_s):
+                while True:
+                    try:
+                        return await self._find(txn, since, await self._move_fence(txn.compare[-1]))
+                    except StoreError as error:
+                        if error.was_sent and not error.is_outcome_unknown:
+                            raise
+                    await sleep(backoff.next_s())
+        except (TimeoutError, StoreError):
+            raise errors.timeout(f"the store did not report if the write succeeded: {cause.text}") from cause
+
+    async def _move_fence(self, guard: rpc.Compare) -> int:
+        """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
+        txn = rpc.TxnRequest(compare=[guard])
+        txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})
+        txn.failure.add(request_range={"key": FENCE_KEY})
+        response = await self._store.txn(txn)
+        self._fence = fence = response.header.revision if response.succeeded else _revision_in(response.responses[0])
+        return fence or response.header.revision
+
+    async def _find(self, txn: rpc.TxnRequest, since: int, until: int) -> int:
+        """Returns the revision between `since` and `until` at which a transaction was executed, or 0.
+
+        Deletions leave no value, so one of another client that removed the same state of the object counts as well.
+        """
+        key, expected, operation = txn.compare[0].key, txn.compare[0].mod_revision, txn.success[0]
+        for first in range(max(since, 1), until, _READS_MAX - 1):
+            revisions = range(first, min(first + _READS_MAX, until + 1))
+            reads = [{"request_range": {"key": key, "revision": each, "keys_only": True}} for each in revisions]
+            states = map(_revision_in, (await self._store.txn(rpc.TxnRequest(success=reads))).responses)
+            for revision, (before, after) in zip(revisions[1:], pairwise(states), strict=True):
+                if before != expected or after == expected:
+                    continue
+                if operation.HasField("request_delete_range"):
+                    return 0 if after else revision
+                kvs = (await self._store.range(rpc.RangeRequest(key=key, revision=revision))).kvs
+                if kvs and kvs[0].value == operation.request_put.value:
+                    return revision
+        return 0
+
+    def _backoff(self) -> Backoff:
+        return Backoff(self._rng, first_s=0.02, max_s=0.1)
+
+
+def _revision_in(response: rpc.ResponseOp) -> int:
+    """Returns the revision of the key that an operation has read; 0 if it does not exist."""
+    kvs = response.response_range.kvs
+    return kvs[0].mod_revision if kvs else 0

@@ -1,0 +1,148 @@
+"""Two API servers whose writes and responses get lost, or arrive late: each request is executed exactly once."""
+
+import asyncio
+import contextlib
+import copy
+import json
+import random
+
+import pytest
+
+from minik8s.api.errors import StatusError
+from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
+from minik8s.control.apiserver.storage.store import StoreError
+from minik8s.kit.time.clock import LoopClock
+from minik8s.store.verify import history as h
+from minik8s.store.verify.report import verify
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.chaos.api_history import of_store
+from tests.control.apiserver.harness import local_core, local_store, running
+from tests.control.apiserver.writes.client import Client
+from tests.sim.store.virtual_loop import run
+from tests.thorough import seeds
+
+PREFIX = b"/registry/configmaps/default/"
+KEYS = ("a", "b", "c")
+ALL = ("\0", "\0")
+REQUESTS = 50  # of each client
+
+
+class UnreliableStore:
+    """A store whose transactions take a while. Some fail, and are executed before that, much later, or never."""
+
+    def __init__(self, store, rng, late):
+        self._store, self._rng, self._late = store, rng, late
+        self.failure_rate = 0.0
+
+    async def txn(self, request):
+        request = copy.deepcopy(request)
+        await asyncio.sleep(self._rng.uniform(0, 0.01))
+        fate = self._rng.choice(("lost", "late", "executed")) if self._rng.random() < self.failure_rate else ""
+        if fate == "late":
+            self._late.create_task(self._execute(request, after_s=self._rng.expovariate(5)))
+        response = await self._execute(request) if fate in ("", "executed") else None
+        await asyncio.sleep(self._rng.uniform(0, 0.1 if fate else 0.01))
+        if fate:
+            raise StoreError("UNAVAILABLE", "connection reset")
+        return response
+
+    async def _execute(self, request, after_s=0.0):
+        await asyncio.sleep(after_s)
+        return await self._store.txn(request)
+
+    def __getattr__(self, name):
+        return getattr(self._store, name)
+
+
+class UnfencedStore(UnreliableStore):
+    """A planted bug: late transactions pass the fence."""
+
+    async def _execute(self, request, after_s=0.0):
+        if after_s and len(request.compare) > 1 and request.compare[-1].key == FENCE_KEY:
+            request.compare.pop()
+        return await super()._execute(request, after_s)
+
+
+async def _use(client, number, rng, calls):
+    """Sends requests one after the other, and records the acknowledged ones. Other errors than 404 and 409 end it."""
+    now = asyncio.get_running_loop().time
+    known = {}
+    for count in range(REQUESTS):
+        key, value, begin_s = rng.choice(KEYS), f"{number}.{count}", now()
+        body = {"metadata": {"name": key}, "data": {"value": value}}
+        way = rng.choice(("create", "patch", "update", "delete")) if key in known else rng.choice(("create", "patch"))
+        operation, results = h.Put(key, value), (h.Written(),)
+        try:
+            if way == "create":
+                condition = h.Compare(key, "version", 0)
+                await client.create("configmaps", body)
+            elif way == "patch":
+                condition = h.Compare(key, "version", 0, "not_equal")
+                await client.patch("configmaps", key, body)
+            elif way == "update" or KEYS.index(key) != number:  # Two deletions of one object may both report success.
+                condition = h.Compare(key, "mod", known[key])
+                body["metadata"]["resourceVersion"] = str(known.pop(key))
+                await client.call("update", "configmaps", key, body)
+            else:
+                condition, operation, results = h.Compare(key, "mod", known[key]), h.Delete(key), (h.Deleted(1),)
+                await client.call(
+                    "delete", "configmaps", key, {"preconditions": {"resourceVersion": str(known.pop(key))}}
+                )
+        except StatusError as error:
+            assert error.code in (404, 409), error
+            continue
+        revision = client.response.revision
+        if isinstance(operation, h.Put):
+            known[key] = revision
+            assert json.loads(client.response.body)["data"]["value"] == value
+        request, response = h.Txn((condition,), (operation,)), h.CallResponse(revision, results, True)
+        calls.append(h.Call(number, "api", begin_s, now(), request, response))
+
+
+async def _follow(store, replies):
+    async for response in store.watch(rpc.WatchCreateRequest(key=PREFIX, range_end=PREFIX + b"z", start_revision=1)):
+        for event in response.events:
+            is_put, kv = event.type == event.PUT, event.kv
+            value = json.loads(kv.value)["data"]["value"] if is_put else ""
+            seen = h.KeyValue(kv.key.removeprefix(PREFIX).decode(), value, mod_revision=kv.mod_revision)
+            now_s = asyncio.get_running_loop().time()
+            replies.append(h.WatchResponse(now_s, kv.mod_revision, (h.Event("put" if is_put else "delete", seen),)))
+
+
+async def _simulate(seed, store_class):
+    """Returns the acknowledged requests, and all changes in the store."""
+    rng, clock, calls, replies = random.Random(seed), LoopClock(), [], []
+    async with contextlib.AsyncExitStack() as stack:
+        store = await stack.enter_async_context(local_store(clock=clock))
+        await stack.enter_async_context(running(_follow(store, replies)))
+        async with asyncio.TaskGroup() as tasks:
+            stores = [store_class(store, rng, tasks) for _ in range(2)]
+            cores = [
+                await stack.enter_async_context(local_core(clock=clock, seed=rng.getrandbits(32), store=each))
+                for each in stores
+            ]
+            for each in stores:
+                each.failure_rate = 0.25
+            await asyncio.gather(*(_use(Client(cores[number % 2].api), number, rng, calls) for number in range(4)))
+            for each in stores:
+                each.failure_rate = 0.0
+        await asyncio.sleep(1)
+    return calls, h.Watch(0, "api", *ALL, start_revision=1, replies=tuple(replies))
+
+
+def _unacknowledged(calls, watch):
+    """Returns the revisions of changes for which no client got success."""
+    return {reply.revision for reply in watch.replies} - {call.answer.revision for call in calls}
+
+
+@pytest.mark.parametrize("seed", seeds(2))
+def test_every_request_is_decided_and_executed_at_most_once(seed):
+    calls, watch = run(_simulate(seed, UnreliableStore))
+    assert sorted(call.answer.revision for call in calls) == [reply.revision for reply in watch.replies]
+    assert {type(call.request.success[0]) for call in calls} == {h.Put, h.Delete}
+    report = verify(of_store([*calls, watch]))
+    assert report.is_good, report.violations
+
+
+def test_the_simulation_notices_a_missing_fence():
+    assert any(_unacknowledged(*run(_simulate(seed, UnfencedStore))) for seed in range(5))
