@@ -1,7 +1,8 @@
-"""Measures the effect of a fault: the time until writes succeed again.
+"""Measures the effect of a fault: the time until writes succeed again, and the longest wait of a client of the API.
 
 Writes are sent at a constant rate without waiting for each other, so that a hanging write does not hide later ones. If
 store members have the fault, the writes go to the other members; otherwise to the Kubernetes API, as those of a client.
+The waits are measured by `api_clients`.
 """
 
 import threading
@@ -17,6 +18,7 @@ import grpc
 from minik8s.cluster.calls.api import ApiClient
 from minik8s.cluster.calls.members import StoreMember, ask, channel, settled_leader, why_unsettled
 from minik8s.cluster.faults import fault_log
+from minik8s.cluster.faults.api_clients import SequentialClient
 from minik8s.cluster.records.certificates import Certificates
 from minik8s.cluster.records.cluster import Cluster
 from minik8s.kit.time.clock import MachineClock, SystemClock
@@ -48,10 +50,23 @@ class Outage:
         """`record` is called when the fault takes effect, with None, and when the time without writes is known."""
         self._what, self._ways, self._record = what, ways, record
         self._gap_s: float | None = None
+        self._clients: list[SequentialClient] = []
+        self._is_over = threading.Event()
         self._thread = threading.Thread(target=self._measure, daemon=True, name="minik8s-outage")
 
     def __str__(self) -> str:
-        return f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
+        text = f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
+        if (wait_s := self._longest_wait_s()) is None:
+            return f"{text}; an API client got no write through"
+        return f"{text}; API clients waited at most {wait_s:.2f} s"
+
+    @property
+    def longest_wait_s(self) -> float:
+        """The longest time that a client of the API waited for a write, with its retries, from just before the fault
+        until writes succeeded again. Waits for it. Raises FaultError if a client got no write through."""
+        if (wait_s := self._longest_wait_s()) is None:
+            raise FaultError(f"{self._what}; an API client got no write through")
+        return wait_s
 
     @property
     def writes_after_s(self) -> float:
@@ -64,6 +79,12 @@ class Outage:
             raise FaultError(f"{self._what}; no write was acknowledged within {SETTLE_S:g} s")
         return self._gap_s
 
+    def add_client(self, api: ApiClient, name: str) -> None:
+        """Start a client whose waits are measured, with the Lease `name`. Call it before the fault."""
+        client = SequentialClient(api, name, is_over=self._is_over.is_set, patience_s=SETTLE_S)
+        client.start()
+        self._clients.append(client)
+
     def begin(self) -> None:
         """Start to measure. Call it when the fault takes effect."""
         self._record(None)
@@ -73,9 +94,21 @@ class Outage:
         """Wait for the end of the measurement, if it was started. Returns the seconds without writes, if known."""
         if self._thread.ident:
             self._thread.join()
+        self._is_over.set()
+        self._longest_wait_s()
         return self._gap_s if self._ways else None
 
+    def _longest_wait_s(self) -> float | None:
+        waits_s = [client.longest_wait_s() for client in self._clients]
+        return None if None in waits_s else max(filter(None, waits_s), default=None)
+
     def _measure(self) -> None:
+        try:
+            self._measure_gap()
+        finally:
+            self._is_over.set()
+
+    def _measure_gap(self) -> None:
         clock = SystemClock()
         started_s = clock.monotonic_s()
         writes: list[Write] = []
@@ -131,6 +164,10 @@ class Probe:
             fault = fault_log.new_fault(what, ",".join(hit))
             outage = Outage(what, ways, lambda gap_s: self._record(fault, gap_s))
             try:
+                # The load balancer gives new connections to the API servers in turn.
+                for number in range(len(self._cluster.apiserver_names) if can_write else 0):
+                    api = ApiClient(self._cluster.api_url, self._admin, keep_alive=True)
+                    outage.add_client(api, f"minik8s-fault-{fault.id}-{number}")
                 yield outage
             finally:
                 fault.writes_after_s = outage.end()
