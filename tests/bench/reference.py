@@ -21,10 +21,28 @@ Processes = dict[str, subprocess.Popen[bytes]]
 @contextlib.contextmanager
 def apiserver(programs: Path, directory: Path) -> Iterator[tuple[str, Processes]]:
     """Start etcd and kube-apiserver, whose data is in `directory`. Returns the API's URL and the processes."""
-    client, peer, port = free_port(), free_port(), free_port()
+    store, peers = f"http://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
+    flags = {
+        "data-dir": directory / "etcd",
+        "listen-client-urls": store,
+        "advertise-client-urls": store,
+        "listen-peer-urls": peers,
+        "initial-advertise-peer-urls": peers,
+        "initial-cluster": f"default={peers}",
+    }
+    with (
+        running(["etcd", "--unsafe-no-fsync", *_arguments(flags)]) as etcd,
+        apiserver_on(store, programs, directory) as (url, server),
+    ):
+        yield url, {"etcd": etcd, "kube-apiserver": server}
+
+
+@contextlib.contextmanager
+def apiserver_on(store: str, programs: Path, directory: Path) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
+    """Start kube-apiserver on the etcd at the URLs `store`. Returns its URL and its process."""
+    port = free_port()
     accounts = Authority(directory, "ca").issue("accounts", user="accounts")
     (directory / "tokens.csv").write_text(f'{TOKEN},admin,1,"system:masters"\n')
-    store, peers = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
     flags = {
         "etcd-servers": store,
         "secure-port": port,
@@ -38,19 +56,8 @@ def apiserver(programs: Path, directory: Path) -> Iterator[tuple[str, Processes]
         "authorization-mode": "RBAC",
         "service-cluster-ip-range": "10.96.0.0/16",
     }
-    etcd_flags = {
-        "data-dir": directory / "etcd",
-        "listen-client-urls": store,
-        "advertise-client-urls": store,
-        "listen-peer-urls": peers,
-        "initial-advertise-peer-urls": peers,
-        "initial-cluster": f"default={peers}",
-    }
-    with (
-        running(["etcd", "--unsafe-no-fsync", *_arguments(etcd_flags)]) as etcd,
-        running([str(programs / "kube-apiserver"), *_arguments(flags)]) as server,
-    ):
-        yield f"https://127.0.0.1:{port}", {"etcd": etcd, "kube-apiserver": server}
+    with running([str(programs / "kube-apiserver"), *_arguments(flags)]) as server:
+        yield f"https://127.0.0.1:{port}", server
 
 
 @contextlib.contextmanager

@@ -1,0 +1,238 @@
+"""What clients of the API see when the store's leader is killed: the longest wait, errors, lost and doubled writes.
+
+Four writers each create, update, patch and delete one ConfigMap after the other, and a watch follows them. After an
+error, a writer goes on with its next ConfigMap. The store has three members, and there are two API servers.
+
+    scripts/bench failover --kills 20 --reference DIR    # also DIR/kube-apiserver, on three members of etcd
+"""
+
+import argparse
+import asyncio
+import contextlib
+import json
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass, field
+from itertools import count
+from pathlib import Path
+
+from minik8s.api.errors import StatusError
+from minik8s.api.request import JSON, MERGE_PATCH, Request
+from minik8s.client.transport_rest import RestTransport
+from minik8s.cluster.faults.faults import ClusterFaults
+from minik8s.cluster.records.certificates import Certificates
+from minik8s.cluster.records.cluster import load
+from minik8s.kit.crypto.tls import client_context
+from tests.bench import reference
+from tests.chaos.cluster import Cluster as Members
+from tests.e2e.harness import Cluster
+from tests.waiting import until
+
+WRITERS = 4
+STEPS = ("create", "update", "patch", "delete")
+Write = tuple[str, str]  # the name of a ConfigMap, and the step
+
+
+@dataclass
+class Target:
+    """An API under test: a way to connect for each writer, and its fault, which returns when all is healthy again."""
+
+    connect: Callable[[int], RestTransport]
+    fault: Callable[[], Awaitable[None]]
+
+
+@dataclass
+class Observations:
+    """What the writers and the watch have seen."""
+
+    acknowledged: dict[Write, float] = field(default_factory=dict)  # with the time of the response
+    errors: Counter[str] = field(default_factory=Counter)
+    events: Counter[Write] = field(default_factory=Counter)
+    seen_s: dict[Write, float] = field(default_factory=dict)
+    waits_s: list[float] = field(default_factory=lambda: [0.0])  # the longest time between two successes, by fault
+
+    def summary(self) -> dict[str, object]:
+        """Return the figures of the run."""
+        delays_s = [self.seen_s[write] - at_s for write, at_s in self.acknowledged.items() if write in self.seen_s]
+        return {
+            "writes": len(self.acknowledged),
+            "longest_wait_s": round(max(self.waits_s), 2),
+            "median_wait_s": round(statistics.median(self.waits_s[1:] or self.waits_s), 2),
+            "longest_event_delay_s": round(max([0.0, *delays_s]), 2),
+            "errors": dict(self.errors),
+            "lost": len(self.acknowledged.keys() - self.events.keys()),
+            "doubled": sum(number > 1 for number in self.events.values()),
+        }
+
+
+def _request(verb: str, name: str = "", body: object = None, **query: str) -> Request:
+    encoded, content_type = json.dumps(body).encode() if body else b"", MERGE_PATCH if verb == "patch" else JSON
+    return Request(verb, "", "v1", "configmaps", "default", name, "", query, encoded, content_type)
+
+
+async def write(api: RestTransport, number: int, seen: Observations, stop: asyncio.Event) -> None:
+    """Write until `stop` is set."""
+    success_s = time.monotonic()
+    for name in (f"w{number}-{each}" for each in count()):
+        revision = ""
+        for step in STEPS:
+            metadata = {"name": name} | ({"resourceVersion": revision} if step == "update" else {})
+            body = None if step == "delete" else {"metadata": metadata, "data": {"step": step}}
+            try:
+                revision = str((await api.call(_request(step, "" if step == "create" else name, body))).revision)
+            except StatusError as error:
+                seen.errors[f"{step}: {error.reason or error.code}"] += 1
+                await asyncio.sleep(0.02)
+                break
+            seen.acknowledged[name, step] = now_s = time.monotonic()
+            seen.waits_s[-1], success_s = max(seen.waits_s[-1], now_s - success_s), now_s
+        if stop.is_set():
+            return
+
+
+async def watch(api: RestTransport, revision: int, seen: Observations) -> None:
+    """Count the changes after `revision`, until cancelled."""
+    while True:
+        try:
+            events = await api.watch(_request("watch", resourceVersion=str(revision)))
+            async for event in events:
+                document, revision = json.loads(event.object), event.revision
+                step = "delete" if event.type == "DELETED" else document.get("data", {}).get("step", "")
+                seen.events[document["metadata"]["name"], step] += 1
+                seen.seen_s.setdefault((document["metadata"]["name"], step), time.monotonic())
+        except StatusError as error:
+            if error.code == 410:
+                raise
+        await asyncio.sleep(0.02)
+
+
+async def measure(target: Target, faults: int) -> dict[str, object]:
+    """Inject the faults one after the other, while the writers write."""
+    seen, stop = Observations(), asyncio.Event()
+    apis = [target.connect(number) for number in range(WRITERS + 1)]
+    try:
+        for api in apis:
+            listed = await until(lambda api=api: api.call(_request("list")), failures=StatusError, within_s=300)
+        probe = _request("create", body={"metadata": {"name": "probe"}}, dryRun="All")
+        await until(lambda: apis[0].call(probe), "the namespace", failures=StatusError)
+        async with asyncio.TaskGroup() as tasks:
+            watcher = tasks.create_task(watch(apis[-1], listed.revision, seen))
+            writers = [tasks.create_task(write(apis[number], number, seen, stop)) for number in range(WRITERS)]
+            for _ in range(faults):
+                await asyncio.sleep(0.5)
+                seen.waits_s.append(0.0)
+                await target.fault()
+                await _all_write(seen)
+            stop.set()
+            await asyncio.wait(writers)
+            with contextlib.suppress(AssertionError):  # The missing events are reported as lost writes.
+                await until(lambda: seen.acknowledged.keys() <= seen.events.keys(), within_s=30)
+            watcher.cancel()
+    finally:
+        for api in apis:
+            await api.close()
+    return seen.summary()
+
+
+async def _all_write(seen: Observations) -> None:
+    """Wait until each writer has had another success, so that its wait counts for this fault."""
+    before = len(seen.acknowledged)
+    await until(lambda: len({name.partition("-")[0] for name, _ in list(seen.acknowledged)[before:]}) == WRITERS)
+
+
+@contextlib.asynccontextmanager
+async def ours(directory: Path, victim: str, pause_s: float) -> AsyncIterator[Target]:
+    """A cluster of `minik8s up`, through its load balancer."""
+    cluster = Cluster(directory)
+    try:
+        cluster.minik8s("up", "--engine=fake", "--nodes=1", f"--kubeconfig={cluster.kubeconfig}", timeout_s=300)
+        record = load(cluster.directory)
+        assert record
+        tls = client_context(Certificates(record, cluster.directory / "pki").admin())
+        faults, turns = ClusterFaults(record, cluster.directory), count()
+
+        def fault() -> None:
+            names = record.apiserver_names
+            target = "leader" if victim == "leader" else names[next(turns) % len(names)]
+            with faults.paused(target) if pause_s else faults.killed(target):
+                time.sleep(pause_s or 1.0)
+
+        yield Target(lambda _: RestTransport(record.api_url, tls=tls, timeout_s=60), lambda: asyncio.to_thread(fault))
+    finally:
+        cluster.minik8s("down", "--delete", check=False)
+
+
+@contextlib.asynccontextmanager
+async def original(programs: Path, directory: Path, pause_s: float) -> AsyncIterator[Target]:
+    """Two kube-apiservers on three members of etcd, with the default timeouts of both."""
+    async with Members(directory, kind="etcd") as members:
+        await members.settled()
+        stores = ",".join(f"http://{address}" for address in members.address.values())
+
+        async def fault() -> None:
+            leader = await members.leader()
+            if pause_s:
+                members.signal(leader, signal.SIGSTOP)
+                await asyncio.sleep(pause_s)
+                members.signal(leader, signal.SIGCONT)
+            else:
+                await members.end(leader)
+                await asyncio.sleep(1.0)
+                await members.leader()
+                await members.start(leader)
+            await until(lambda: members.status(leader))
+
+        with contextlib.ExitStack() as stack:
+            urls = []
+            for own in (directory / "api-0", directory / "api-1"):
+                own.mkdir()
+                urls.append(stack.enter_context(reference.apiserver_on(stores, programs, own))[0])
+            tls = reference.tls()
+            yield Target(
+                lambda number: RestTransport(urls[number % 2], tls=tls, bearer_token=reference.TOKEN, timeout_s=60),
+                fault,
+            )
+
+
+async def run(args: argparse.Namespace) -> dict[str, dict[str, object]]:
+    """Return the figures of each API."""
+    figures = {}
+    with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
+        async with ours(Path(directory), args.target, args.pause) as target:
+            figures["minik8s"] = await measure(target, args.kills)
+    if args.reference:
+        with tempfile.TemporaryDirectory() as directory:
+            async with original(args.reference, Path(directory), args.pause) as target:
+                figures["kube-apiserver"] = await measure(target, args.kills)
+    return figures
+
+
+def main() -> int:
+    """Exit code 1 if minik8s has lost or doubled a write."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--kills", type=int, default=20, help="the number of faults (20)")
+    parser.add_argument("--target", choices=("leader", "apiserver"), default="leader", help="what is killed (leader)")
+    parser.add_argument("--pause", type=float, default=0.0, metavar="S", help="freeze it for S seconds instead")
+    parser.add_argument("--reference", type=Path, metavar="DIR", help="a folder with kube-apiserver")
+    parser.add_argument("--json", action="store_true", help="print the figures as JSON")
+    args = parser.parse_args()
+    if args.reference and args.target != "leader":
+        parser.error("--reference has no load balancer, so it needs --target leader")
+    if args.reference and not (args.reference / "kube-apiserver").is_file():
+        parser.error(f"{args.reference} has no kube-apiserver")
+    figures = asyncio.run(run(args))
+    if args.json:
+        print(json.dumps(figures))
+    else:
+        for name, values in figures.items():
+            print(name, *(f"  {figure}: {value}" for figure, value in values.items()), sep="\n")
+    return 1 if figures["minik8s"]["lost"] or figures["minik8s"]["doubled"] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
