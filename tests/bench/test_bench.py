@@ -5,9 +5,11 @@ import asyncio
 
 import pytest
 
+from minik8s.api import errors
 from tests.bench import (
     api,
     catchup,
+    failover,
     fairness,
     growth,
     growth_parts,
@@ -24,6 +26,7 @@ from tests.bench import (
 from tests.bench.h2load import has_h2load
 from tests.bench.store import ECHOED, OTHERS, UNARY, run
 from tests.chaos.cluster import has_etcd
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.sim.store.virtual_loop import run as run_virtual
 
 
@@ -143,3 +146,31 @@ def test_the_parts_of_growth_have_a_row_for_each_figure():
 def test_a_large_deployment_is_created_and_deleted(component):
     figures = run_virtual(large_deployment.measure(component, 2, 5, extras=large_deployment.EXTRAS))
     assert figures["created"]["writes"] > 0
+
+
+@pytest.mark.slow
+@scenario
+async def test_failover_counts_errors_and_finds_no_lost_write_where_there_is_none():
+    class Transport:
+        """The API in this process, which refuses one request for each fault."""
+
+        def __init__(self):
+            self.watch = api.as_user(ADMIN).watch
+
+        async def call(self, request):
+            await asyncio.sleep(0.02)
+            if refusals:
+                raise refusals.pop()
+            return await api.as_user(ADMIN).call(request)
+
+        async def close(self):
+            pass
+
+    async def fault():
+        refusals.append(errors.timeout("on purpose"))
+
+    refusals = []
+    async with local_api() as api:
+        figures = await failover.measure(failover.Target(lambda _: Transport(), fault), 1)
+    assert (sum(figures["errors"].values()), figures["lost"], figures["doubled"]) == (1, 0, 0)
+    assert figures["writes"] > 0 and figures["longest_wait_s"] > 0

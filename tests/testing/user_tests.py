@@ -33,6 +33,7 @@ def test_a_client_that_tries_again_gets_on_while_a_fault_lasts(minik8s, namespac
             failures=Exception,
         )
     assert outage.writes_after_s > 0
+    assert outage.longest_wait_s > 0
     assert verb.removesuffix("ed") in str(outage)
 
 
