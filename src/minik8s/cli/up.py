@@ -250,7 +250,8 @@ def command(
     minik8s up --engine fake --install config/default -- bin/manager   with your operator, without an image
     """
     if program and not install.paths:
-        raise click.UsageError(f"Got unexpected extra argument ({program[0]}): a PROGRAM needs --install")
+        hint = ": a PROGRAM needs --install" if "/" in program[0] or program[1:] else ""
+        raise click.UsageError(f"Got unexpected extra argument ({program[0]}){hint}")
     installation = install.load(split_programs(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(
