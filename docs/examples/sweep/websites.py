@@ -11,8 +11,10 @@ import os
 import ssl
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -44,7 +46,7 @@ def follow(resource: str, reconcile: Callable[[Object], None]) -> None:
             for each in listed["items"]:
                 reconcile(each)
             version = listed["metadata"]["resourceVersion"]
-            for change in _lines("GET", f"{_GROUPS[resource]}/{resource}?watch=true&resourceVersion={version}"):
+            for change in _watch(f"{_GROUPS[resource]}/{resource}?watch=true&resourceVersion={version}"):
                 if change["type"] == "ERROR":  # The version is too old.
                     break
                 if change["type"] == "DELETED":
@@ -99,18 +101,30 @@ def _path(website: Object, resource: str, *name: str) -> str:
 
 def call_api(method: str, path: str, body: object = None) -> Object:
     """Make a request, and return the object in the response. Raises ApiError, OSError."""
-    return next(_lines(method, path, body))
+    if not hasattr(_thread, "connection"):
+        _thread.connection = http.client.HTTPSConnection(_server, context=_context)
+    try:
+        return json.load(_send(_thread.connection, method, path, body))
+    except (OSError, http.client.HTTPException):
+        _thread.connection.close()  # The next request opens it again.
+        raise
 
 
-def _lines(method: str, path: str, body: object = None) -> Iterator[Object]:
-    """Make a request, and yield each line of the response: a watch has one for each change."""
-    connection = http.client.HTTPSConnection(_server, context=_context)
+def _watch(path: str) -> Iterator[Object]:
+    """Yield the changes of a watch, which needs a connection of its own."""
+    with closing(http.client.HTTPSConnection(_server, context=_context)) as connection:
+        yield from map(json.loads, _send(connection, "GET", path))
+
+
+def _send(
+    connection: http.client.HTTPSConnection, method: str, path: str, body: object = None
+) -> http.client.HTTPResponse:
     kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-    connection.request(method, path, json.dumps(body), {"Content-Type": kind})
+    connection.request(method, path, None if body is None else json.dumps(body), {"Content-Type": kind})
     response = connection.getresponse()
     if response.status >= 300:
         raise ApiError(response.status, response.read().decode())
-    yield from map(json.loads, response)
+    return response
 
 
 def _connection() -> tuple[str, ssl.SSLContext]:
@@ -126,3 +140,4 @@ def _connection() -> tuple[str, ssl.SSLContext]:
 
 
 _server, _context = _connection()
+_thread = threading.local()
