@@ -4,17 +4,20 @@ import json
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep import kept_runs
 from minik8s.sweep.disturbances.classes import parse
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.learning import SweepError, usual_writes
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.observation.secret_values import SecretValues
 from minik8s.sweep.reports.text import report
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.scenario import Scenario
@@ -197,6 +200,36 @@ def test_harm_behind_a_slow_recovery_is_found() -> None:
         return replace(outcome(), phases=[[]]) if timeouts.is_brief else stuck()
 
     assert [each.id for each in swept(program).findings] == ["left:Website:default/web"]
+
+
+def with_secret(disturbance: Disturbance | None, salt: str) -> RunOutcome:
+    """A run whose Secret changes if a response is lost, as the process with this salt hides it."""
+    run, digest = outcome(), f"{salt}{int(disturbance == LOST)}"
+    run.phases[0].append({"kind": "Secret", "metadata": {"name": "db"}, "data": {"a": f"hidden: 8 bytes, {digest}"}})
+    return run
+
+
+def test_a_single_disturbance_is_repeated_with_the_runs_of_the_last_sweep(tmp_path: Path) -> None:
+    swept(lambda disturbance, _: with_secret(disturbance, "aaaaaaa"), runs_file=tmp_path / "runs")
+    pool = InstantPool(lambda disturbance, _: with_secret(disturbance, "bbbbbbb"))
+    result = swept(pool, only=[SLOW, LOST], runs_file=tmp_path / "runs")
+    assert ([each.disturbance for each in result.findings], pool.runs.count(None)) == ([LOST], 1)
+
+
+def test_the_runs_of_a_program_that_has_changed_are_not_used(tmp_path: Path) -> None:
+    swept(lambda *_: outcome("Ready"), runs_file=tmp_path / "runs")
+    pool = InstantPool(lambda *_: outcome())
+    assert (swept(pool, only=[SLOW], runs_file=tmp_path / "runs").findings, pool.runs.count(None)) == ([], 6)
+
+
+def test_kept_runs_have_no_value_of_a_secret(tmp_path: Path) -> None:
+    secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "correct-horse"}}
+    run, secrets = outcome(url="db://correct-horse"), SecretValues()
+    run.log, run.changes = ["correct-horse"], [StoreChange("secrets/db", json.dumps(secret).encode(), True, 1, 0.0)]
+    secrets.add([secret])
+    swept(lambda *_: run, runs_file=tmp_path / "runs", secrets=secrets)
+    assert "correct-horse" not in repr(kept := kept_runs.load(tmp_path / "runs"))
+    assert len(kept) == 5
 
 
 def test_shards_share_the_disturbances() -> None:

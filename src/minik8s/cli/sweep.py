@@ -291,6 +291,7 @@ def command(
             exemptions=Exemptions(ignore, file.accepted),
             budget_s=budget_s or inf,
             shard=Shard(*shard),
+            runs_file=known_findings.runs_file(known),
             secrets=secrets_in([*given, *project.steps]),
             report=lambda line: click.echo(line, err=True),
         )

@@ -71,6 +71,7 @@ def sweep(
                 first=known,
                 report=print,
                 exemptions=exemptions,
+                runs_file=known_findings.runs_file(file),
             )
             result = sweep.run()
             if problem := known_findings.remember(file, result, known):

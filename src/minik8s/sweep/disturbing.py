@@ -23,7 +23,7 @@ from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.verdict.findings import Finding, effect, finding, requests_of
 from minik8s.sweep.verdict.races import main_effect, races, reverse, undisturbed_race
 from minik8s.sweep.verdict.results import NotTried, SweepResult, reason
-from minik8s.sweep.verdict.schedule import Attempt, RunSchedule
+from minik8s.sweep.verdict.schedule import Attempt, RunSchedule, with_samples_first
 from minik8s.sweep.verdict.trials import Trials, effect_key
 
 _RACES = "undisturbed runs with more time"
@@ -56,7 +56,8 @@ class Disturbing:
     def try_all(self) -> None:
         """Make all runs, or as many as end before the deadline."""
         schedule = self._schedule
-        schedule.add(map(Attempt, self.planned))
+        has_budget = self.deadline_s < inf
+        schedule.add(map(Attempt, self.planned if has_budget else with_samples_first(self.planned, self.clusters)))
         effects = filter(None, (main_effect(self._complete, run) for run in self.learned.runs))
         if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
             schedule.add(Attempt(None) for _ in range(UNDISTURBED_RUNS))

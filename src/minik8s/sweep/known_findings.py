@@ -22,6 +22,11 @@ def file_for(scenario: Scenario) -> Path:
     return default_data_directory() / _FOLDER / f"{hashlib.sha256(text.encode()).hexdigest()[:16]}.json"
 
 
+def runs_file(file: Path) -> Path:
+    """Return the file for the undisturbed runs of a scenario, given that for its findings."""
+    return file.with_suffix(".runs")
+
+
 def load(file: Path) -> list[Disturbance]:
     """Return the disturbances in the file. A missing or damaged file has none."""
     with contextlib.suppress(OSError, ValueError, TypeError, AttributeError):

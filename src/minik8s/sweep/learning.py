@@ -14,7 +14,7 @@ from minik8s.sweep.observation.objects import usual
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.problems import UNFINISHED
 from minik8s.sweep.runs.cluster_pool import ClusterPool
-from minik8s.sweep.runs.goals import NoProblems
+from minik8s.sweep.runs.goals import NoProblems, UsualObjects
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.verdict.findings import Finding, effect
@@ -69,6 +69,27 @@ class Learning:
         for effects, count in Counter([] if learned.problems else self._unusual(learned.runs)).items():
             self.report(f"{count} of them ended differently: {effects}")
         return learned
+
+    def recall(self, kept: Sequence[RunOutcome]) -> Learned | None:
+        """Return what the runs of an earlier sweep show, if one new run ends as they do."""
+        baseline = Baseline(kept, self.exemptions)
+        check = baseline.without_hidden_fields()
+        task = self.pool.submit(
+            partial(SweepCluster.run, timeouts=self.timeouts, baseline=check, goal=UsualObjects(check))
+        )
+        (run,) = _most_results([task])
+        problems = usual_problems(baseline, [run])
+        is_unaccepted = any(each.id not in self.exemptions.accepted for each in problems)
+        if is_unaccepted or len(run.phases) != len(baseline.phases) or check.differences(run):
+            self.report("an undisturbed run does not end as those of the last sweep")
+            return None
+        self.report(f"an undisturbed run ends as the {len(kept)} of the last sweep")
+        baseline.renew(run)
+        return Learned(baseline, [run] * len(kept), problems)
+
+    def is_regular(self, learned: Learned) -> bool:
+        """Whether all runs have ended in the same way, so that a later sweep may recall them."""
+        return not (self._unusual(learned.runs) or learned.baseline.endless_changes)
 
     def _has_recovered(self, learned: Learned) -> bool:
         """Whether a problem goes away in a run that waits for that. Later runs then wait, too."""

@@ -8,8 +8,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from math import inf
+from pathlib import Path
 from time import monotonic
 
+from minik8s.sweep import kept_runs
 from minik8s.sweep.disturbances.classes import likeliest_first, plan_all
 from minik8s.sweep.disturbances.disturbance import Disturbance, moments
 from minik8s.sweep.disturbances.injection import UndisturbedRuns
@@ -55,6 +57,8 @@ class Sweep:
     shard: Shard = field(default_factory=Shard)
     secrets: SecretValues = field(default_factory=SecretValues)
     """Pass each text about the result through this before you show it."""
+    runs_file: Path | None = None
+    """Where the undisturbed runs are kept for a later sweep with `only`."""
     result: SweepResult = field(default_factory=SweepResult, init=False)
     """What the sweep has found so far."""
     _begun_s: float = field(default_factory=monotonic, init=False)
@@ -85,10 +89,9 @@ class Sweep:
 
     def run_with(self, pool: ClusterPool) -> SweepResult:
         """Run the sweep in a pool of clusters."""
-        result, has_programs = self.result, bool(self.scenario.programs)
-        learning = Learning(pool, self.timeouts, self.recover_s, self.exemptions, self._report, has_programs)
+        result = self.result
         try:
-            learned = learning.learn()
+            learned = self._learn(pool)
         except SweepError as error:
             raise SweepError(self.secrets.text(str(error))) from error.__cause__
         self._add_undisturbed(learned)
@@ -130,6 +133,17 @@ class Sweep:
                 self.result.error = reason(error)
             else:
                 self.result.is_interrupted = True
+
+    def _learn(self, pool: ClusterPool) -> Learned:
+        has_programs = bool(self.scenario.programs)
+        learning = Learning(pool, self.timeouts, self.recover_s, self.exemptions, self._report, has_programs)
+        kept = kept_runs.load(self.runs_file) if self.runs_file and self.only else []
+        if kept and (learned := learning.recall(kept)):
+            return learned
+        learned = learning.learn()
+        if self.runs_file:
+            kept_runs.save(self.runs_file, learned.runs if learning.is_regular(learned) else [], self.secrets)
+        return learned
 
     def _add_undisturbed(self, learned: Learned) -> None:
         """Add to the result how the undisturbed runs end, and what is wrong in them."""

@@ -1,7 +1,7 @@
 """Which run comes next, and how long a sweep will take."""
 
 from minik8s.sweep.disturbances.classes import parse
-from minik8s.sweep.verdict.schedule import Attempt, RunSchedule
+from minik8s.sweep.verdict.schedule import Attempt, RunSchedule, with_samples_first
 
 LOST = parse("lost:create:services:default/web:1")
 
@@ -29,3 +29,13 @@ def test_the_time_left_falls_while_a_repetition_waits() -> None:
     runs = schedule(8, 0, 2)
     assert len([*runs.start(0)]) == 2
     assert [runs.left_s(now_s) for now_s in (0, 30, 60)] == [94, 64, 34]
+
+
+def test_a_slow_kind_at_the_end_of_the_plan_counts_from_the_start() -> None:
+    planned = [parse(f"{kind}:create:pods:default/{name}:1") for kind in ("lost", "throttling") for name in "abc"]
+    runs = RunSchedule(1, run_s=4, recover_s=90)
+    runs.add(map(Attempt, with_samples_first(planned, 0)))
+    for begun_s, ended_s in ((0, 2), (2, 14)):
+        (attempt,) = runs.start(begun_s)
+        runs.end(attempt, ended_s)
+    assert runs.left_s(14) == 2 * 2 + 2 * 12

@@ -5,6 +5,7 @@ A `Baseline` is learned from several undisturbed runs. A race can spoil some of 
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import NamedTuple
@@ -156,6 +157,24 @@ class Baseline:
         best = min(range(len(ends)), key=lambda number: len(unusual[number]))
         self.phases[phase][each] = ends[best]
         self._masked |= {(phase, each, path) for path in unusual[best]}
+
+    def without_hidden_fields(self) -> "Baseline":
+        """Return a baseline that leaves out the fields with values of Secrets: other processes hide them otherwise."""
+        other = copy(self)
+        other._masked = self._masked | {
+            (phase, each, path)
+            for phase, objects in enumerate(self.phases)
+            for each, alike in objects.items()
+            for one in alike
+            for path, value in one.items()
+            if "hidden: " in value
+        }
+        return other
+
+    def renew(self, run: RunOutcome) -> None:
+        """Expect the values of a run that has the usual objects."""
+        for expected, documents in zip(self.phases, run.phases, strict=True):
+            expected.update({each: alike for each, alike in state(documents, self.names).items() if each in expected})
 
     def differences(self, run: RunOutcome) -> list[Difference]:
         """Return how a run differs from the undisturbed ones, the most telling differences first."""

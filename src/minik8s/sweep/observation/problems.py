@@ -26,7 +26,7 @@ def problems(run: RunOutcome, names: Names) -> list[Difference]:
     """Return the problems of a whole run."""
     found = [each for phase in range(len(run.phases)) for each in step_problems(run.step_end(phase), names)]
     if run.exit_codes and not run.ended:  # A script that succeeds at last may have waited for something.
-        return [Difference("crashed", actual=str(run.exit_codes[-1]))]
+        return [Difference("crashed", path="once" if len(run.exit_codes) == 1 else "", actual=str(run.exit_codes[-1]))]
     return found
 
 

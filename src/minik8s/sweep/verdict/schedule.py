@@ -5,9 +5,10 @@ repetitions get at most half of the clusters while other runs are left.
 """
 
 import zlib
-from collections import deque
-from collections.abc import Iterable, Iterator
+from collections import defaultdict, deque
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from statistics import fmean
 from typing import NamedTuple
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
@@ -53,7 +54,8 @@ class RunSchedule:
         self._repetitions_max = max(clusters // 2, int(has_budget))
         self._first_runs, self._repetitions = deque[Attempt](), deque[Attempt]()
         self._running: dict[Attempt, tuple[float, bool]] = {}  # with its start, and whether it is patient
-        self._durations_s = [run_s]
+        self._run_s = run_s
+        self._durations_s: dict[str, list[float]] = defaultdict(list)  # of the first runs of each kind
 
     def add(self, attempts: Iterable[Attempt]) -> None:
         """Let runs wait for a cluster."""
@@ -71,8 +73,8 @@ class RunSchedule:
     def end(self, attempt: Attempt, now_s: float) -> None:
         """Free the cluster of a run."""
         begun_s, _ = self._running.pop(attempt)
-        if not attempt.is_repetition:
-            self._durations_s.append(now_s - begun_s)
+        if attempt.disturbance and not attempt.trial:
+            self._durations_s[attempt.disturbance.kind].append(now_s - begun_s)
 
     @property
     def left(self) -> list[Attempt]:
@@ -81,12 +83,22 @@ class RunSchedule:
 
     def left_s(self, now_s: float) -> float:
         """Estimate how long these runs take if no program recovers in a repetition."""
-        first_runs_s = [now_s - begun_s for each, (begun_s, _) in self._running.items() if not each.is_repetition]
-        # Quick runs end first. Without the time of those that still run, the estimate would be too low.
-        run_s = (sum(self._durations_s) + sum(first_runs_s) / 2) / len(self._durations_s)
-        times_s = [
-            max(run_s + self._recover_s * is_patient - (now_s - begun_s), run_s / 2)
-            for begun_s, is_patient in self._running.values()
-        ]
-        times_s += [run_s + self._recover_s * each.is_patient for each in (*self._first_runs, *self._repetitions)]
+        means_s = {kind: fmean(durations_s) for kind, durations_s in self._durations_s.items()}
+        usual_s = fmean(means_s.values()) if means_s else self._run_s
+        for each, (begun_s, _) in self._running.items():  # The first run of a kind takes at least as long as it has.
+            if each.disturbance and not each.trial and each.disturbance.kind not in self._durations_s:
+                means_s[each.disturbance.kind] = max(usual_s, now_s - begun_s)
+
+        def left_s(attempt: Attempt, passed_s: float, is_patient: bool) -> float:
+            run_s = means_s.get(attempt.disturbance.kind, usual_s) if attempt.disturbance else usual_s
+            return max(run_s + self._recover_s * is_patient - passed_s, run_s / 2)
+
+        times_s = [left_s(each, now_s - begun_s, is_patient) for each, (begun_s, is_patient) in self._running.items()]
+        times_s += [left_s(each, 0.0, each.is_patient) for each in (*self._first_runs, *self._repetitions)]
         return max([sum(times_s) / self._clusters, *times_s])
+
+
+def with_samples_first(planned: Sequence[Disturbance], start: int) -> list[Disturbance]:
+    """Move one disturbance of each kind to the position `start`. Their durations tell how long the others will take."""
+    samples = {each.kind: each for each in reversed(planned)}.values()
+    return [*dict.fromkeys([*planned[:start], *(each for each in planned if each in samples), *planned])]
