@@ -119,7 +119,10 @@ ORDER = {
     "store/raft": """
         errors cluster_configuration config election frames snapshots journal messages pysync peers pacing core * node
     """,
-    "sweep": "observation setup disturbances runs verdict reports kept_runs learning disturbing * sweep known_findings decorator",
+    "sweep": """
+        observation setup disturbances runs verdict reports
+        kept_runs learning disturbing * sweep known_findings decorator
+    """,
     "testing": "* cluster plugin",
 }
 GRPC_ADAPTERS = {
