@@ -48,7 +48,7 @@ def test_a_container_sees_the_directory_and_the_pods_end_leaves_it(place):
 
 
 def test_part_of_a_volume_and_read_only(place):
-    assert mounted(place, pod(subPath="a/b")).host_path == str(place.disk / "a/b")
+    assert mounted(place, pod(subPath="a/b")).host_path == f"{place.disk}/./a/b"
     assert (place.disk / "a/b").is_dir()
     assert mounted(place, pod(readOnly=True)).readonly
     assert mounted(place, pod(claim_is_readonly=True)).readonly

@@ -115,7 +115,7 @@ def test_mounts_lead_to_volumes_and_their_sub_paths(tmp_path):
     place = tmp_path / "volumes/kubernetes.io~empty-dir/e"
     assert volumes.mounts(tmp_path, pod, pod.spec.containers[0], {"POD": "web"}) == [
         volumes.DirectoryMount("/data", str(place), False),
-        volumes.DirectoryMount("/sub", str(place / "web/x"), True),
+        volumes.DirectoryMount("/sub", f"{place}/./web/x", True),
         volumes.DirectoryMount("/host", "/tmp", False),
     ]
     assert (place / "web/x").is_dir()

@@ -24,6 +24,7 @@ from minik8s.node.kubelet.pods.cri_configs import log_directory
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.usage import ContainerUsage, by_pod
+from minik8s.node.kubelet.volumes import sub_paths
 from minik8s.node.kubelet.volumes.volumes import host_path
 
 log = get_logger(__name__)
@@ -170,7 +171,8 @@ class EvictionManager:
         """Returns bytes or inodes used in volumes, logs and containers' writable layers, by uid. Blocking."""
         totals = {}
         for uid in uids:
-            places = [self._root / "pods" / uid, *self._root.glob(f"logs/*_{uid}")]
+            own = [path for path in self._root.glob(f"pods/{uid}/*") if path.name != sub_paths.DIRECTORY]
+            places = [*own, *self._root.glob(f"logs/*_{uid}")]
             sizes = [_size_bytes(path) for path in tree_on_disk(places)]
             if resource == "inodes":
                 totals[uid] = len(sizes) + sum(container.written_inodes for container in running.get(uid, ()))

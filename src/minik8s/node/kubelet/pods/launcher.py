@@ -48,7 +48,7 @@ from minik8s.node.kubelet.spec.fields import Addresses, ConfigError
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers, field_path, reference
 from minik8s.node.kubelet.spec.references import ObjectReference
 from minik8s.node.kubelet.spec.resources import HostResources
-from minik8s.node.kubelet.volumes import claim_volumes, volumes
+from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volumes
 from minik8s.node.kubelet.volumes.csi.errors import DriverFault
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, DriverVolumes
 from minik8s.node.kubelet.volumes.tokens import TokenManager
@@ -272,7 +272,14 @@ class Launcher(msgspec.Struct, frozen=True):
         home = self.home(pod.metadata.uid or "")
         recursive = await self._has_recursive_readonly(pod, container)
         mounts = await asyncio.to_thread(
-            volumes.mounts, home, pod, container, variables, images=images, has_recursive_readonly=recursive
+            volumes.mounts,
+            home,
+            pod,
+            container,
+            variables,
+            images=images,
+            has_recursive_readonly=recursive,
+            may_mount=self.has_memory_volumes,
         )
         devices = await asyncio.to_thread(volumes.devices, home, pod, container) if container.volumeDevices else []
         return mounts, devices
@@ -292,9 +299,11 @@ class Launcher(msgspec.Struct, frozen=True):
     async def release_volumes(self, uid: str) -> None:
         """Unmounts a pod's volumes and releases its devices, after its containers were removed. Raises LaunchError."""
         try:
+            if self.has_memory_volumes:
+                await asyncio.to_thread(sub_paths.unbind, self.home(uid))
             if self.drivers:
                 await self.drivers.release(uid)
-        except (DriverFault, StatusError) as error:
+        except (DriverFault, StatusError, OSError) as error:
             raise LaunchError("FailedUnMount", str(error), is_passing=True) from error
         try:
             if self.devices:

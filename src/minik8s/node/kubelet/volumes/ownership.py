@@ -5,6 +5,7 @@ Blocking; called after the volume is mounted.
 
 import os
 import stat
+from contextlib import suppress
 from pathlib import Path
 
 _FILE, _DIRECTORY = 0o660, stat.S_ISGID | 0o770
@@ -18,10 +19,15 @@ def change_group_below(root: Path, group: int, *, only_if_root_differs: bool = F
     root = root.resolve()  # A driver may have published a symbolic link.
     if only_if_root_differs and _is_given(root, group):
         return
-    for folder, _, files in os.walk(root, topdown=False):
-        for name in files:
-            _give(os.path.join(folder, name), group)  # noqa: PTH118  (a Path for each of many files takes its time)
-        _give(folder, group)
+    # Containers of other pods may replace names by links meanwhile, so files are changed through their descriptors.
+    for _, _, files, directory in os.fwalk(root, topdown=False):
+        for name in (*files, "."):
+            with suppress(FileNotFoundError):
+                descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
+                try:
+                    _give(descriptor, group)
+                finally:
+                    os.close(descriptor)
 
 
 def _is_given(place: Path, group: int) -> bool:
@@ -29,10 +35,10 @@ def _is_given(place: Path, group: int) -> bool:
     return state.st_gid == group and state.st_mode & _DIRECTORY == _DIRECTORY
 
 
-def _give(place: str, group: int) -> None:
-    state = os.lstat(place)
+def _give(descriptor: int, group: int) -> None:
+    state, place = os.fstat(descriptor), f"/proc/self/fd/{descriptor}"
     if state.st_gid != group:
-        os.chown(place, -1, group, follow_symlinks=False)
+        os.chown(place, -1, group)  # Of a link, this changes the link itself.
     if stat.S_ISLNK(state.st_mode):
         return  # Its target may be outside of the volume.
     mode = state.st_mode | (_DIRECTORY if stat.S_ISDIR(state.st_mode) else _FILE)

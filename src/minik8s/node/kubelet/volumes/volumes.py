@@ -7,7 +7,6 @@ The directories are ROOT/pods/UID/volumes/KIND/NAME. Supported are emptyDir, con
 
 import os
 import re
-import stat
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
@@ -31,7 +30,7 @@ from minik8s.node.kubelet.spec.fields import Addresses, ConfigError, field, reso
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.spec.references import ObjectReference, Objects, configmap, secret
 from minik8s.node.kubelet.spec.resources import HostResources
-from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, tmpfs
+from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, tmpfs
 from minik8s.node.kubelet.volumes.files import File, Files, give, write_files
 from minik8s.node.kubelet.volumes.plugin_paths import on_node
 
@@ -181,16 +180,19 @@ def mounts(
     *,
     images: Mapping[str, str] = MappingProxyType({}),
     has_recursive_readonly: bool = False,
+    may_mount: bool = False,
 ) -> list[DirectoryMount]:
     """Returns a container's mounts, and creates their sub-paths. Blocking. Raises VolumeError.
 
     `images` are the images of image volumes, by volume name. `has_recursive_readonly` is whether the runtime supports
-    recursive read-only mounts.
+    recursive read-only mounts. With `may_mount`, sub-paths are bound to places in `home`.
     """
     assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
     directory_mounts = []
-    for mount in container.volumeMounts or ():
+    if may_mount:
+        sub_paths.unbind(home, container.name)
+    for index, mount in enumerate(container.volumeMounts or ()):
         if mount.name not in volumes:
             raise VolumeError(f'volume "{mount.name}" of container "{container.name}" is not defined')
         volume, sub_path = volumes[mount.name], _sub_path(mount, env)
@@ -211,12 +213,22 @@ def mounts(
         path = host_path(home, volume)
         if volume.persistentVolumeClaim or volume.ephemeral:
             path = path.readlink()
+        source_path = str(path)
         try:
-            path = _within(path, sub_path)
+            # A bind mount would end the propagation to the host. Only privileged containers have that.
+            if sub_path and may_mount and mount.mountPropagation != "Bidirectional":
+                source_path = str(home / sub_paths.DIRECTORY / container.name / str(index))
+                sub_paths.bind(path, sub_path, Path(source_path))
+            elif sub_path:
+                marked = sub_paths.marked(path, sub_path)
+                # Only the kubelet makes links in volumes of API objects, and each update changes their targets.
+                source_path = str(path / sub_path) if is_told else marked
+        except sub_paths.OutsideOfVolume:
+            raise VolumeError(f'subPath "{sub_path}" must stay within its volume') from None
         except OSError as error:  # for example, because the volume is read-only
             what = f'for volumeMount "{mount.name}" of container "{container.name}"'
             raise VolumeError(f"failed to create subPath directory {what}: {error.strerror}") from error
-        directory_mounts.append(replace(directory_mount, host_path=str(path)))
+        directory_mounts.append(replace(directory_mount, host_path=source_path))
     return directory_mounts
 
 
@@ -255,10 +267,9 @@ def env_files(home: Path, pod: Pod, container: Container) -> dict[tuple[str, str
         if key is None or key.volumeName not in volumes:
             continue
         root = host_path(home, volumes[key.volumeName])
-        place = (root / key.path).resolve()
-        with suppress(OSError):
-            # A container has written it, so it may be a link to another place, or of any size.
-            if place.is_relative_to(root.resolve()) and place.is_file() and place.stat().st_size <= ENV_BYTES_MAX:
+        # A container has written it, so it may be a link to another place, or of any size.
+        with suppress(OSError, sub_paths.OutsideOfVolume), sub_paths.opened(root, key.path) as place:
+            if place.is_file() and place.stat().st_size <= ENV_BYTES_MAX:
                 contents[key.volumeName, key.path] = place.read_text(errors="surrogateescape")
     return contents
 
@@ -273,21 +284,6 @@ def _sub_path(mount: VolumeMount, env: Mapping[str, str]) -> str:
         path = expand(mount.subPathExpr, env)
     if path.startswith("/") or ".." in PurePosixPath(path).parts:
         raise VolumeError(f'subPath "{path}" must stay within its volume')
-    return path
-
-
-def _within(volume: Path, sub_path: str) -> Path:
-    """Returns a path in a volume, and creates it if it does not exist. Raises VolumeError."""
-    if not sub_path:
-        return volume
-    path = volume / sub_path
-    # Symbolic links that a container has created must not lead out of the volume.
-    if not path.resolve().is_relative_to(volume.resolve()):
-        raise VolumeError(f'subPath "{sub_path}" must stay within its volume')
-    if not path.exists():
-        path.mkdir(parents=True)
-        # As upstream, with the permissions of the volume. New files get the volume's group, if it has the setgid bit.
-        path.chmod(stat.S_IMODE(volume.stat().st_mode))
     return path
 
 

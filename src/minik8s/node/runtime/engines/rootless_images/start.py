@@ -15,7 +15,10 @@ import json
 import os
 import signal
 import socket
+import stat
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -110,6 +113,24 @@ def inside(root: Path, path: str) -> Path:
     return place
 
 
+@contextmanager
+def opened_source(source: str) -> Iterator[Path]:
+    """Opens the source of a bind mount, and yields a path that leads to the opened file. Raises OSError.
+
+    The kubelet writes a `subPath` as `VOLUME/./PATH`. No link is followed in PATH, as a container may have made it.
+    """
+    volume, _, sub_path = source.partition("/./")
+    with ExitStack() as stack:
+        descriptor = os.open(volume, os.O_PATH)
+        stack.callback(os.close, descriptor)
+        for name in Path(sub_path).parts:
+            descriptor = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=descriptor)
+            stack.callback(os.close, descriptor)
+            if stat.S_ISLNK(os.fstat(descriptor).st_mode):
+                raise OSError(errno.ELOOP, "the subPath was replaced by a link", source)
+        yield Path(f"/proc/self/fd/{descriptor}")
+
+
 def _enter_image(root: Path, about: About) -> None:
     """Applies all mounts, and makes the image the root directory."""
     _mount(root, root, flags=_BIND)
@@ -146,7 +167,8 @@ def _add(root: Path, entry: dict[str, Any]) -> None:
         if is_file:
             place.touch()
     if kind == "bind":
-        _mount(source, place, flags=_BIND | _REC)
+        with opened_source(entry["source"]) as opened:
+            _mount(opened, place, flags=_BIND | _REC)
         for option in options & _PROPAGATIONS.keys():
             _mount("", place, flags=_PROPAGATIONS[option])
         if options & {"ro", "rro"}:
