@@ -6,8 +6,13 @@ import pytest
 
 from minik8s.node.runtime.cdi import DeviceNode, OciEdits, oci_edits, read_specs, with_devices
 from minik8s.node.runtime.engines.engine import Bundle
+from minik8s.node.runtime.engines.oci import users
+from minik8s.node.runtime.engines.oci.devices import container_devices
+from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts, with_edits
+from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render
 from minik8s.node.runtime.engines.process import check_hooks
 from minik8s.node.runtime.errors import RuntimeFault
+from minik8s.node.runtime.images.image import ImageConfig
 from minik8s.wire.cri import api_pb2 as cri
 
 SPEC = {
@@ -70,3 +75,52 @@ def test_the_engine_process_refuses_hooks(tmp_path):
     )
     with pytest.raises(RuntimeFault, match="cannot run hooks"):
         check_hooks(bundle)
+
+
+def specs_with(**edits):
+    return {"example.com/gpu=0": [edits]}
+
+
+def test_mounts_keep_their_type_and_options(tmp_path):
+    bind = {"hostPath": "/lib/gpu", "containerPath": "/gpu/lib", "options": ["ro", "nosuid", "nodev", "bind", "rslave"]}
+    memory = {"hostPath": "tmpfs", "containerPath": "/gpu", "type": "tmpfs", "options": ["size=1m"]}
+    specs = specs_with(mounts=[bind, memory])
+    config, edits = with_devices(container("0"), specs), oci_edits(container("0"), specs)
+    mounts = with_edits(render_mounts(config.mounts, {}, is_privileged=False, is_readonly=False), edits)
+    assert [(each["type"], each["options"]) for each in mounts.entries if each["destination"].startswith("/gpu")] == [
+        ("tmpfs", ["size=1m"]),
+        ("bind", ["rbind", "rslave", "ro", "nosuid", "nodev"]),
+    ]
+    with pytest.raises(RuntimeFault, match="cannot mount a tmpfs"):
+        check_hooks(Bundle("c1", tmp_path, config, "s1", cri.PodSandboxConfig(), edits=edits))
+
+
+def test_network_devices_are_refused():
+    with pytest.raises(RuntimeFault, match="does not support netDevices"):
+        with_devices(container("0"), specs_with(netDevices=[{"hostInterfaceName": "eth1", "name": "net1"}]))
+
+
+def test_an_annotation_names_devices():
+    config = cri.ContainerConfig(annotations={"cdi.k8s.io/plugin": "example.com/gpu=0", "other": "example.com/gpu=1"})
+    assert [each.key for each in with_devices(config, specs_with(env=["GPU=0"])).envs] == ["GPU"]
+
+
+def test_a_device_of_two_files_in_one_directory_cannot_be_used(tmp_path):
+    for name, devices in (
+        ("a/1.json", SPEC["devices"]),
+        ("a/2.json", SPEC["devices"][:2]),
+        ("b/1.json", SPEC["devices"][:1]),
+    ):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(json.dumps(SPEC | {"devices": devices}))
+    assert read_specs([tmp_path / "a", tmp_path / "b"]).keys() == {"example.com/gpu=0", "example.com/gpu=hooked"}
+
+
+def test_a_device_without_permissions_exists_but_cannot_be_opened():
+    config = with_devices(container("0"), specs_with(deviceNodes=[{"path": "/dev/null", "permissions": "none"}]))
+    config.command.append("true")
+    devices = container_devices(config.devices, is_privileged=False)
+    place, host = ContainerIsolation("pod", {}, "", devices, None), HostFeatures("", (), 0)
+    linux = render(config, ImageConfig(), users.resolve("0", "", "", ()), Mounts([], ""), place, host)["linux"]
+    assert [device["path"] for device in linux["devices"]] == ["/dev/null"]
+    assert not any(rule["allow"] for rule in linux["resources"]["devices"])

@@ -1,13 +1,14 @@
 """Adds devices to containers as CDI specifications (Container Device Interface) describe them.
 
 Drivers write the specifications, as JSON or YAML files. `with_devices` (pure) applies them to a container's
-configuration: environment variables, device nodes, mounts and groups. CRI has no fields for hooks, and for device
-nodes that are given by their numbers: `oci_edits` (pure) returns these for the engine.
+configuration: environment variables, device nodes, mounts and groups. CRI has no fields for hooks, for the types and
+most options of mounts, and for device nodes that are given by their numbers: `oci_edits` (pure) returns these for the
+engine.
 """
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 import msgspec
@@ -25,6 +26,17 @@ DIRECTORIES = (Path("/etc/cdi"), Path("/var/run/cdi"))
 Specs = Mapping[str, list[Mapping[str, Any]]]
 """The full name of a device, `vendor.com/class=device` → what it changes in a container."""
 
+NO_PERMISSIONS = "none"
+"""The permissions of a device node that exists in the container, but cannot be opened."""
+
+_ANNOTATION_PREFIX = "cdi.k8s.io/"
+_UNSUPPORTED = ("netDevices", "intelRdt", "deviceCgroupRules")
+_PROPAGATIONS = {
+    "private": cri.PROPAGATION_PRIVATE,
+    "slave": cri.PROPAGATION_HOST_TO_CONTAINER,
+    "shared": cri.PROPAGATION_BIDIRECTIONAL,
+}
+_OPTIONS_OF_CRI = {"ro", "rw", "bind", "rbind", *_PROPAGATIONS, *(f"r{name}" for name in _PROPAGATIONS)}
 _HOOKS = ("prestart", "createRuntime", "createContainer", "startContainer", "poststart", "poststop")
 _MALFORMED = (msgspec.ValidationError, ValueError, KeyError, TypeError, AttributeError)
 
@@ -47,19 +59,25 @@ class OciEdits(msgspec.Struct, frozen=True):
 
     hooks: Mapping[str, list[dict[str, Any]]] = {}  # as in an OCI configuration
     device_nodes: Sequence[DeviceNode] = ()
+    mount_options: Mapping[str, list[str]] = {}  # further options of bind mounts, such as nosuid, by their path
+    file_systems: Sequence[dict[str, Any]] = ()  # the other mounts, such as a tmpfs, as in an OCI configuration
 
 
 def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
-    """Returns the devices of all valid specifications. An invalid file concerns only its own devices."""
+    """Returns the devices of all valid specifications. An invalid file concerns only its own devices.
+
+    A device that two files of one directory define cannot be used.
+    """
     edits: dict[str, list[Mapping[str, Any]]] = {}
     for directory in directories:
+        files: dict[str, Path] = {}
         for path in sorted(directory.glob("*")) if directory.is_dir() else ():
             if path.suffix not in (".json", ".yaml"):
                 continue
             try:
                 spec = (json.loads if path.suffix == ".json" else yaml.safe_load)(path.read_text())
                 common = spec.get("containerEdits") or {}
-                edits |= {
+                own: Specs = {
                     f"{spec['kind']}={device['name']}": [common, device.get("containerEdits") or {}]
                     for device in spec["devices"]
                 }
@@ -67,7 +85,23 @@ def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
                 continue  # A driver has released the devices of another pod.
             except (OSError, yaml.YAMLError, *_MALFORMED) as error:
                 log.warning("cannot read a CDI specification", path=str(path), error=repr(error))
+                continue
+            for name in own:
+                if (first := files.setdefault(name, path)) == path:
+                    edits[name] = own[name]
+                else:
+                    edits.pop(name, None)
+                    log.warning("two CDI specifications define a device", device=name, paths=f"{first}, {path}")
     return edits
+
+
+def device_names(config: cri.ContainerConfig) -> list[str]:
+    """Returns the CDI devices of a container. Older device plugins name them in annotations."""
+    annotated = (names for key, names in sorted(config.annotations.items()) if key.startswith(_ANNOTATION_PREFIX))
+    return [
+        *(device.name for device in config.CDI_devices),
+        *(name for names in annotated for name in names.split(",")),
+    ]
 
 
 def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConfig:
@@ -92,9 +126,31 @@ def oci_edits(config: cri.ContainerConfig, specs: Specs) -> OciEdits:
             optional = {field: hook[field] for field in ("args", "env", "timeout") if hook.get(field)}
             by_name.setdefault(hook["hookName"], []).append({"path": hook["path"]} | optional)
         nodes = [node for edits in _edits(config, specs) for node in edits.get("deviceNodes") or ()]
-        return OciEdits(by_name, [msgspec.convert(node, DeviceNode) for node in nodes if _has_numbers(node)])
+        mounts = {each["containerPath"]: each for edits in _edits(config, specs) for each in edits.get("mounts") or ()}
+        return OciEdits(
+            by_name,
+            [msgspec.convert(node, DeviceNode) for node in nodes if _has_numbers(node)],
+            {
+                str(PurePosixPath("/", path)): [each for each in _options(mount) if each not in _OPTIONS_OF_CRI]
+                for path, mount in mounts.items()
+                if _is_bind(mount)
+            },
+            [
+                {"destination": path, "type": mount["type"], "source": mount["hostPath"], "options": _options(mount)}
+                for path, mount in mounts.items()
+                if not _is_bind(mount)
+            ],
+        )
     except _MALFORMED as error:
         raise _failed(f"invalid containerEdits: {error!r}") from error
+
+
+def _options(mount: Mapping[str, Any]) -> list[str]:
+    return msgspec.convert(mount.get("options") or [], list[str])
+
+
+def _is_bind(mount: Mapping[str, Any]) -> bool:
+    return mount.get("type", "") in ("", "bind") or not {"bind", "rbind"}.isdisjoint(_options(mount))
 
 
 def _has_numbers(node: Mapping[str, Any]) -> bool:
@@ -104,13 +160,15 @@ def _has_numbers(node: Mapping[str, Any]) -> bool:
 
 def _edits(config: cri.ContainerConfig, specs: Specs) -> list[Mapping[str, Any]]:
     """Returns the changes for a container. Those that the devices of a specification have in common come once."""
-    names = [device.name for device in config.CDI_devices]
+    names = device_names(config)
     if missing := [name for name in names if name not in specs]:
         raise _failed(f"unresolvable CDI devices {', '.join(missing)}")
     return list({id(edits): edits for name in names for edits in specs[name]}.values())
 
 
 def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
+    if unsupported := [name for name in _UNSUPPORTED if edits.get(name)]:
+        raise _failed(f"this runtime does not support {', '.join(unsupported)}")
     for variable in edits.get("env") or ():
         key, _, value = variable.partition("=")
         config.envs.add(key=key, value=value.encode())
@@ -123,8 +181,11 @@ def _apply(edits: Mapping[str, Any], config: cri.ContainerConfig) -> None:
         for index in reversed(range(len(config.mounts))):
             if config.mounts[index].container_path == mount["containerPath"]:
                 del config.mounts[index]
-        is_readonly = "ro" in (mount.get("options") or ())
-        config.mounts.add(container_path=mount["containerPath"], host_path=mount["hostPath"], readonly=is_readonly)
+        if _is_bind(mount):
+            added = config.mounts.add(container_path=mount["containerPath"], host_path=mount["hostPath"])
+            for option in _options(mount):
+                added.readonly = {"ro": True, "rw": False}.get(option, added.readonly)
+                added.propagation = _PROPAGATIONS.get(option.removeprefix("r"), added.propagation)
     for group in edits.get("additionalGids") or ():
         if group and group not in config.linux.security_context.supplemental_groups:  # CDI ignores the group of root.
             config.linux.security_context.supplemental_groups.append(group)

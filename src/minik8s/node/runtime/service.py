@@ -213,7 +213,7 @@ class RuntimeService:
 
     async def create_container(self, request: cri.CreateContainerRequest) -> cri.CreateContainerResponse:
         config, edits = request.config, cdi.OciEdits()
-        if config.CDI_devices:
+        if cdi.device_names(config):
             specs = await asyncio.to_thread(cdi.read_specs)
             config, edits = cdi.with_devices(config, specs), cdi.oci_edits(config, specs)
         sandbox = self._all.sandbox(request.pod_sandbox_id)

@@ -39,6 +39,7 @@ class BindMount(msgspec.Struct, frozen=True):
     path: Path  # as specified by the pod
     target: Path  # with the host's symbolic links resolved: /var/run is /run on most hosts
     is_readonly: bool = False
+    restrictions: Sequence[str] = ()  # such as nosuid
 
 
 def lay_out(bundle: Bundle, *, has_proc: bool) -> None:
@@ -121,7 +122,8 @@ def _mounts(bundle: Bundle) -> list[BindMount]:
     mounts = {RESOLV_CONF: BindMount(resolver, RESOLV_CONF, RESOLV_CONF.resolve())} if resolver.exists() else {}
     for mount in bundle.config.mounts:
         path = Path(os.path.normpath(Path("/", mount.container_path)))
-        mounts[path] = BindMount(Path(mount.host_path), path, path.resolve(), mount.readonly)
+        restrictions = bundle.edits.mount_options.get(str(path), ())
+        mounts[path] = BindMount(Path(mount.host_path), path, path.resolve(), mount.readonly, restrictions)
     return sorted(mounts.values(), key=lambda mount: mount.target)
 
 
@@ -150,10 +152,12 @@ def _make(place: Path, *, is_directory: bool) -> None:
 
 
 def _options(mount: BindMount) -> str:
-    if not mount.is_readonly:
+    if not mount.is_readonly and not mount.restrictions:
         return "rbind,rprivate"
     forbidden = os.statvfs(mount.source).f_flag
-    return ",".join(["rbind,rprivate,ro", *(name for flag, name in _LOCKED.items() if forbidden & flag)])
+    access = "ro" if mount.is_readonly or forbidden & os.ST_RDONLY else "rw"
+    restrictions = [name for flag, name in _LOCKED.items() if forbidden & flag or name in mount.restrictions]
+    return ",".join(["rbind,rprivate", access, *restrictions])
 
 
 def _processes(bundle: Bundle, place: Path) -> Iterator[bytes]:

@@ -226,10 +226,11 @@ def check_profiles(bundle: Bundle) -> None:
 
 
 def check_hooks(bundle: Bundle) -> None:
-    """Raises RuntimeFault if the container's devices need hooks, which only an OCI runtime can call."""
-    if bundle.edits.hooks:
+    """Raises RuntimeFault if the container's devices need hooks or file systems, which need an OCI runtime."""
+    if bundle.edits.hooks or bundle.edits.file_systems:
+        what = "run hooks" if bundle.edits.hooks else f"mount a {bundle.edits.file_systems[0]['type']}"
         raise unimplemented(
-            'CDI device injection failed: the engine "process" cannot run hooks. Use `minik8s up --engine oci`'
+            f'CDI device injection failed: the engine "process" cannot {what}. Use `minik8s up --engine oci`'
         )
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from minik8s.node.runtime.engines.engine import Bundle
 from minik8s.node.runtime.engines.oci import devices, overlay, seccomp, users
-from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts
+from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_edits
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, Document, HostFeatures, granted, render
 from minik8s.node.runtime.errors import failed, invalid
@@ -59,7 +59,7 @@ def make_bundle(
         devices=devices.container_devices(config.devices, is_privileged=security.privileged, described=described),
         seccomp=_seccomp(security, granted(config, host), host),
     )
-    document = render(config, image.config, user, mounts, place, host)
+    document = render(config, image.config, user, with_edits(mounts, bundle.edits), place, host)
     document["annotations"] = {STOP_SIGNAL: image.config.stop_signal or "SIGTERM"}
     if bundle.edits.hooks:
         document["hooks"] = bundle.edits.hooks

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.node.runtime.cdi import OciEdits
 from minik8s.node.runtime.errors import invalid
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
 
@@ -59,6 +60,19 @@ def render_mounts(
     elif MountPropagation.PROPAGATION_HOST_TO_CONTAINER in propagations:
         root = "rslave"
     return Mounts(entries + volume_mounts, root)
+
+
+def with_edits(mounts: Mounts, edits: OciEdits) -> Mounts:
+    """Returns the mounts with the options and file systems of the container's CDI devices."""
+    replaced = {each["destination"] for each in edits.file_systems}
+    entries = [
+        entry | {"options": [*entry["options"], *edits.mount_options.get(entry["destination"], ())]}
+        for entry in mounts.entries
+        if entry["destination"] not in replaced
+    ]
+    if edits.file_systems:
+        entries = sorted([*entries, *edits.file_systems], key=lambda entry: _depth(entry["destination"]))
+    return Mounts(entries, mounts.root_propagation)
 
 
 def _kernel(access: str, *, has_tty_group: bool) -> list[Document]:

@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from minik8s.node.runtime.cdi import NO_PERMISSIONS
 from minik8s.node.runtime.engines.oci import capabilities
 from minik8s.node.runtime.engines.oci.mounts import Mounts
 from minik8s.node.runtime.engines.oci.resources import render_resources
@@ -95,7 +96,7 @@ def render(
     if place.devices:
         linux["devices"] = [_device(device) for device in place.devices]
         if not security.privileged:
-            rules += [_rule(device) for device in place.devices]
+            rules += [_rule(device) for device in place.devices if device.access != NO_PERMISSIONS]
     linux["resources"]["devices"] = rules
     if mounts.root_propagation:
         linux["rootfsPropagation"] = mounts.root_propagation

@@ -8,7 +8,7 @@ from minik8s.node.runtime.engines.engine import Bundle
 from minik8s.node.runtime.engines.oci import declared_volumes, files, overlay, users
 from minik8s.node.runtime.engines.oci.bundle import read, signal_number
 from minik8s.node.runtime.engines.oci.capabilities import mask_of
-from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts
+from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render
 from minik8s.node.runtime.images.image import Image
 
@@ -33,6 +33,7 @@ def lay_out(bundle: Bundle, image: Image, address: str, *, target: int = 0) -> N
         is_readonly=security.readonly_rootfs,
         has_tty_group=host.has(TTY_GROUP),
     )
+    mounts = with_edits(mounts, bundle.edits)
     passwd, group = (read(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user = users.resolve(users.requested_user(security, image.config.user), passwd, group, security.supplemental_groups)
     spec = render(config, image.config, user, mounts, ContainerIsolation(hostname, {}, "", (), None), host)

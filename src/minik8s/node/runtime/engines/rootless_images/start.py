@@ -171,9 +171,10 @@ def _add(root: Path, entry: dict[str, Any]) -> None:
             _mount(opened, place, flags=_BIND | _REC)
         for option in options & _PROPAGATIONS.keys():
             _mount("", place, flags=_PROPAGATIONS[option])
-        if options & {"ro", "rro"}:
+        flags = sum(_FLAGS[option] for option in options & {"nosuid", "nodev", "noexec"})
+        if flags := flags | (_RDONLY if options & {"ro", "rro"} else 0):
             # Restrictions of the machine's mount cannot be removed, and must be repeated.
-            _mount("", place, flags=_BIND | _REMOUNT | _RDONLY | os.statvfs(place).f_flag & _LOCKED)
+            _mount("", place, flags=_BIND | _REMOUNT | flags | os.statvfs(place).f_flag & (_LOCKED | _RDONLY))
         return
     data = ",".join(option for option in entry["options"] if option not in _FLAGS)
     _mount(source, place, kind, sum(_FLAGS[option] for option in options & _FLAGS.keys()), data)
