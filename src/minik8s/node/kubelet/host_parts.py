@@ -15,6 +15,7 @@ from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process import mount_propagation
+from minik8s.node.kubelet.devices import device_plugins
 from minik8s.node.kubelet.devices import dra_drivers as dra
 from minik8s.node.kubelet.devices.claim_preparation import ClaimPreparation
 from minik8s.node.kubelet.devices.device_health import Device, DeviceHealth, HealthMonitor
@@ -77,7 +78,7 @@ class HostParts:
             clock,
             rng,
             about=self._csidrivers.get,
-            others={dra.TYPE: dra_drivers},
+            others={dra.TYPE: dra_drivers, device_plugins.TYPE: self._plugins},
         )
         tokens, servers = TokenManager(client, clock), Iscsi(root, config.storage_network)
         self._drivers = DriverVolumes(

@@ -7,11 +7,12 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Pod
+from minik8s.kit.process.formats import NewerFormat
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.methods import StreamingMethod
 from minik8s.kit.rpc.protobuf import ProtobufMethods, path_of, resolving, unary
 from minik8s.kit.rpc.server import RpcServer
-from minik8s.kit.rpc.status import RpcError
+from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.node.kubelet.devices.device_plugins import DevicePlugins, DevicesUnavailable
 from minik8s.wire.devices import deviceplugin_pb2 as plugins
 from tests.control.apiserver.harness import running, scenario
@@ -27,7 +28,8 @@ class Plugin:
     def __init__(self, folder):
         self._folder = folder
         self._reports = asyncio.Queue()
-        self.started = []
+        self.started, self.allocated = [], []
+        self.is_broken = False
 
     def report(self, **health):
         devices = [plugins.Device(ID=name, health=state) for name, state in health.items()]
@@ -41,7 +43,10 @@ class Plugin:
         response = plugins.AllocateResponse()
         for container in request.container_requests:
             names = ",".join(container.devices_ids)
-            answer = response.container_responses.add(envs={"GPUS": names})
+            if self.is_broken:
+                raise RpcError(StatusCode.INTERNAL, "broken")
+            self.allocated.append(names)
+            answer = response.container_responses.add(envs={"GPUS": names}, annotations={"note": names})
             answer.devices.add(container_path="/dev/gpu", host_path=f"/dev/{names}", permissions="rw")
             answer.cdi_devices.add(name=f"{NAME}={names}")
         return response
@@ -60,23 +65,34 @@ class Plugin:
         return response
 
     @contextlib.asynccontextmanager
-    async def registered(self, version="v1beta1", *, has_preferences=False):
+    async def listening(self, *, has_preferences=False, needs_start_call=True):
+        async def options(request):
+            return plugins.DevicePluginOptions(
+                pre_start_required=needs_start_call, get_preferred_allocation_available=has_preferences
+            )
+
         methods = SERVICES["DevicePlugin"].methods_by_name
         answers = {"Allocate": self._allocate, "PreStartContainer": self._start, "GetPreferredAllocation": self._prefer}
+        answers["GetDevicePluginOptions"] = options
         served = {path_of(methods[name]): unary(methods[name], answer) for name, answer in answers.items()}
         served[path_of(methods["ListAndWatch"])] = StreamingMethod(self._watch)
-        server, channel = RpcServer(resolving(served)), Channel(f"unix:{self._folder}/kubelet.sock")
+        server = RpcServer(resolving(served))
         await server.listen_at(self._folder / "gpu.sock")
-        options = plugins.DevicePluginOptions(
-            pre_start_required=True, get_preferred_allocation_available=has_preferences
-        )
-        request = plugins.RegisterRequest(version=version, endpoint="gpu.sock", resource_name=NAME, options=options)
         try:
-            await ProtobufMethods([SERVICES["Registration"]]).ask(channel, request, timeout_s=10)
             yield
         finally:
-            await channel.close()
             await server.stop(0)
+
+    @contextlib.asynccontextmanager
+    async def registered(self, version="v1beta1", **options):
+        channel = Channel(f"unix:{self._folder}/kubelet.sock")
+        request = plugins.RegisterRequest(version=version, endpoint="gpu.sock", resource_name=NAME)
+        async with self.listening(**options):
+            try:
+                await ProtobufMethods([SERVICES["Registration"]]).ask(channel, request, timeout_s=10)
+            finally:
+                await channel.close()
+            yield
 
 
 def pod(uid, *, gpus=1, init=False):
@@ -147,6 +163,93 @@ async def test_a_plugin_selects_devices_that_fit_together(tmp_path):
             # The next container of a pod gets the device of its init container, whatever the plugin prefers.
             assert (await kubelet.allocate(single, single.spec.initContainers[0])).environment == {"GPUS": "b"}
             assert (await kubelet.allocate(single, single.spec.containers[0])).environment == {"GPUS": "b"}
+
+
+@contextlib.asynccontextmanager
+async def started(folder):
+    """The device plugins of a kubelet that has read its checkpoint, and listens."""
+    kubelet = DevicePlugins(folder)
+    kubelet.load()
+    (folder / "kubelet.sock").unlink(missing_ok=True)
+    async with running(kubelet.run()):
+        await until((folder / "kubelet.sock").exists)
+        yield kubelet
+
+
+async def given(kubelet, of):
+    return (await kubelet.allocate(of, of.spec.containers[0])).environment["GPUS"]
+
+
+@scenario
+async def test_a_restarted_kubelet_starts_no_container_without_its_devices(tmp_path):
+    plugin, old = Plugin(tmp_path), pod("old")
+    async with contextlib.AsyncExitStack() as stack:
+        async with started(tmp_path) as kubelet:
+            await stack.enter_async_context(plugin.registered(needs_start_call=False))
+            plugin.report(a="Healthy", b="Healthy")
+            await counted(kubelet, "2", "2")
+            before = await kubelet.allocate(old, old.spec.containers[0])
+            assert before.annotations == {"note": "a"}
+        async with started(tmp_path) as kubelet:
+            assert not (tmp_path / "gpu.sock").exists(), "the plugin has to notice the restart"
+            assert await kubelet.allocate(old, old.spec.containers[0]) == before
+            assert plugin.allocated == ["a"]
+            kubelet.release("old")
+    async with started(tmp_path) as kubelet:
+        assert kubelet.allocatable() == {NAME: "0"}
+        with pytest.raises(DevicesUnavailable, match="no healthy devices present"):
+            await given(kubelet, pod("new"))
+
+
+@scenario
+async def test_the_checkpoint_of_format_1_is_read(tmp_path):
+    (tmp_path / "kubelet_internal_checkpoint").write_text(
+        '[{"pod":"old","container":"c","resource":"example.com/gpu","devices":["b"],"is_passing":false}]'
+    )
+    plugin = Plugin(tmp_path)
+    async with started(tmp_path) as kubelet:
+        assert kubelet.allocatable() == {NAME: "0"}
+        async with plugin.registered():
+            plugin.report(b="Healthy", a="Healthy")
+            await counted(kubelet, "2", "2")
+            assert [await given(kubelet, pod(uid)) for uid in ("new", "old")] == ["a", "b"]
+
+
+def test_a_checkpoint_of_a_newer_format_is_refused(tmp_path):
+    (tmp_path / "kubelet_internal_checkpoint").write_text('{"format": 99, "resources": 1}')
+    with pytest.raises(NewerFormat):
+        DevicePlugins(tmp_path).load()
+
+
+@scenario
+async def test_a_pod_holds_no_more_devices_than_it_requests(tmp_path):
+    plugin, with_init = Plugin(tmp_path), pod("second", init=True)
+    async with started(tmp_path) as kubelet, plugin.registered():
+        plugin.report(a="Healthy", b="Healthy")
+        await counted(kubelet, "2", "2")
+        await given(kubelet, pod("first"))
+        await kubelet.allocate(with_init, with_init.spec.initContainers[0])
+        kubelet.release("first")
+        assert await given(kubelet, with_init) == "b"
+        plugin.is_broken = True
+        with pytest.raises(DevicesUnavailable, match="broken"):
+            await given(kubelet, pod("third"))
+        plugin.is_broken = False
+        assert await given(kubelet, pod("fourth")) == "a"
+
+
+@scenario
+async def test_a_plugin_comes_and_goes_by_the_registry(tmp_path):
+    plugin, endpoint = Plugin(tmp_path), str(tmp_path / "gpu.sock")
+    async with started(tmp_path) as kubelet, plugin.listening():
+        assert "is invalid" in await kubelet.admit("gpu", endpoint, ["v1beta1"])
+        assert await kubelet.admit(NAME, endpoint, ["v1alpha1", "v1beta1"]) == ""
+        plugin.report(a="Healthy")
+        await counted(kubelet, "1", "1")
+        await kubelet.leave(NAME, "another.sock")
+        assert kubelet.allocatable() == {NAME: "1"}
+        await kubelet.leave(NAME, endpoint)
+        assert kubelet.allocatable() == {NAME: "0"}
 
 
 @scenario

@@ -3,37 +3,49 @@
     plugin ──Register──▶ kubelet.sock      plugin's socket ──ListAndWatch──▶ devices ─▶ status of the Node
                                                            ◀──Allocate── container with a limit for the resource
 
-Plugins find the kubelet's socket in the directory `device-plugins`, and listen beside it. A plugin that ends leaves a
-node without its resource until it registers again. Which container has which device is kept in a file, so that devices
-stay assigned when the kubelet restarts.
+Plugins find the kubelet's socket in the directory `device-plugins`, and listen beside it; or they put their socket into
+`plugins_registry`. A plugin that ends leaves a node without its resource until it registers again. The resources, and
+the devices of each container, are kept in a checkpoint for the next kubelet.
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import msgspec
+from google.protobuf.message import Message
 
-from minik8s.api import extended_resources, quantity
+from minik8s.api import extended_resources, quantity, resource_lists
 from minik8s.api.core_v1 import Container, Pod
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.channel import Channel
-from minik8s.kit.rpc.protobuf import ProtobufMethods, path_of, resolving, unary
+from minik8s.kit.rpc.protobuf import ProtobufMethods, decoded, path_of, resolving, unary
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.node.kubelet.devices import device_checkpoint
+from minik8s.node.kubelet.devices.device_checkpoint import Assignment, DeviceCheckpoint
+from minik8s.node.kubelet.volumes.plugin_paths import on_node
 from minik8s.wire.devices import deviceplugin_pb2 as plugins
 
 log = get_logger(__name__)
 
 Document = dict[str, Any]
 
+TYPE = "DevicePlugin"
+"""The type of these plugins in `plugins_registry`."""
+
 _VERSION = "v1beta1"
+_CONNECT_S = 10.0
+_CONNECT_EVERY_S = 0.1
+_FORGET_AFTER_S = 300.0  # as upstream
 _CALL_S = 30.0
 _SERVICES = plugins.DESCRIPTOR.services_by_name
 _CALLS = ProtobufMethods([_SERVICES["DevicePlugin"]])
+_OPTIONS = path_of(_SERVICES["DevicePlugin"].methods_by_name["GetDevicePluginOptions"])
 
 
 class DevicesUnavailable(Exception):
@@ -47,22 +59,14 @@ class ContainerDevices(msgspec.Struct):
     mounts: list[Any] = []
     devices: list[Any] = []
     cdi_ids: list[str] = []
-
-
-class Assignment(msgspec.Struct):
-    """The devices of one container."""
-
-    pod: str  # UID
-    container: str
-    resource: str
-    devices: list[str]
-    is_passing: bool = False  # of an init container, whose devices the next containers of the pod get
+    annotations: dict[str, str] = {}
 
 
 @dataclass(slots=True)
 class _Plugin:
     """A registered plugin, and the devices that it reports, by ID: whether they are healthy."""
 
+    endpoint: str
     channel: Channel
     needs_start_call: bool
     has_preferences: bool  # which of the free devices fit together
@@ -78,16 +82,15 @@ class DevicePlugins:
         self._folder = folder
         self._file = folder / "kubelet_internal_checkpoint"
         self._plugins: dict[str, _Plugin] = {}
-        self._seen: set[str] = set()  # resources that the node has had: their removal is reported as 0
+        self._seen: set[str] = set()  # resources that have a plugin, or had one recently
+        self._tasks: dict[str, asyncio.Task[None]] = {}  # by resource: follows its plugin, and then forgets it
         self._assignments: list[Assignment] = []
         self._group: asyncio.TaskGroup | None = None
 
     def load(self) -> set[str]:
-        """Reads the assigned devices. Returns the UIDs of their pods. Raises ValueError."""
-        try:
-            self._assignments = msgspec.json.decode(self._file.read_bytes(), type=list[Assignment])
-        except FileNotFoundError:
-            return set()
+        """Reads the checkpoint. Returns the UIDs of the pods with devices. Raises ValueError, NewerFormat."""
+        checkpoint = device_checkpoint.read(self._file)
+        self._seen, self._assignments = checkpoint.resources, checkpoint.assignments
         return {assignment.pod for assignment in self._assignments}
 
     async def run(self) -> None:
@@ -96,14 +99,18 @@ class DevicePlugins:
         server = RpcServer(resolving({path_of(method): unary(method, self._register)}))
         try:
             self._folder.mkdir(parents=True, exist_ok=True, mode=0o750)
+            for path in filter(Path.is_socket, self._folder.iterdir()):
+                path.unlink(missing_ok=True)  # Plugins register again when their socket is deleted.
             await server.listen_at(self._folder / "kubelet.sock")
         except (OSError, StartError) as error:  # The path may be too long for a socket.
             log.warning("the node accepts no device plugins", error=str(error))
             return
         try:
             async with asyncio.TaskGroup() as self._group:
+                self._tasks = {name: self._group.create_task(self._forget_later(name)) for name in self._seen}
                 await asyncio.Event().wait()
         finally:
+            self._group = None
             await server.stop(0)
 
     def capacity(self) -> dict[str, str]:
@@ -124,14 +131,12 @@ class DevicePlugins:
                 continue  # A driver provides it, for example after it has replaced the plugin.
             if resource not in self._seen and not any(each.resource == resource for each in self._assignments):
                 continue
-            plugin = self._plugins.get(resource)
-            if plugin is None:
-                raise DevicesUnavailable(f"no healthy devices present; cannot allocate unhealthy devices {resource}")
-            count = quantity.whole(str(amount))
-            preferred = await self._preferred(pod, container, resource, count, plugin)
-            ids = self._assign(pod, container, resource, count, plugin, preferred)
-            if ids:
-                await self._ask(plugin, ids, needs)
+            if count := quantity.whole(str(amount)):
+                assignment = await self._allocated(pod, container, resource, count)
+                if assignment.needs_start_call:
+                    request = plugins.PreStartContainerRequest(devices_ids=assignment.devices)
+                    await _ask(self._plugin(resource), request)
+                _add(plugins.ContainerAllocateResponse.FromString(assignment.response or b""), needs)
         return needs
 
     def statuses(self, pod_uid: str, container: str) -> list[Document]:
@@ -162,23 +167,46 @@ class DevicePlugins:
             self._assignments = left
             self._save()
 
-    async def _register(self, request: plugins.RegisterRequest) -> plugins.Empty:
-        name = request.resource_name
-        if request.version != _VERSION:
-            raise RpcError(StatusCode.UNKNOWN, f"requested API version {request.version!r} is not supported")
-        if "/" not in name or "kubernetes.io/" in name:
-            raise RpcError(StatusCode.UNKNOWN, f"the ResourceName {name!r} is invalid")
-        assert self._group is not None
-        plugin = _Plugin(
-            Channel(f"unix:{self._folder / request.endpoint}"),
-            needs_start_call=request.options.pre_start_required,
-            has_preferences=request.options.get_preferred_allocation_available,
-        )
+    async def admit(self, name: str, endpoint: str, versions: Sequence[str]) -> str:
+        """Registers the plugin of a resource. Returns why that is impossible, or ""."""
+        if _VERSION not in versions:
+            return f'requested API version "{" ".join(versions)}" is not supported by kubelet'
+        if not resource_lists.is_extended(name):
+            return f'the ResourceName "{name}" is invalid'
+        channel, plugin = Channel(f"unix:{on_node(endpoint, self._folder.parent)}"), None
+        try:
+            options = await _options(channel)
+            if self._group is None:
+                return "the node accepts no device plugins"
+            self._seen.add(name)
+            self._save()
+            plugin = _Plugin(endpoint, channel, options.pre_start_required, options.get_preferred_allocation_available)
+        except (RpcError, OSError) as error:
+            return f"failed to get device plugin options: {error}"
+        finally:
+            if plugin is None:
+                await channel.close()
         self._plugins[name] = plugin
-        self._seen.add(name)
-        self._group.create_task(self._follow(name, plugin))
+        self._replace_task(name, self._follow(name, plugin))
         log.info("device plugin registered", resource=name)
+        return ""
+
+    async def leave(self, name: str, endpoint: str) -> None:
+        """Removes a plugin whose socket in `plugins_registry` is gone."""
+        if name in self._plugins and self._plugins[name].endpoint == endpoint:
+            del self._plugins[name]
+            self._replace_task(name, self._forget_later(name))
+
+    async def _register(self, request: plugins.RegisterRequest) -> plugins.Empty:
+        if why := await self.admit(request.resource_name, str(self._folder / request.endpoint), [request.version]):
+            raise RpcError(StatusCode.UNKNOWN, why)
         return plugins.Empty()
+
+    def _replace_task(self, name: str, work: Coroutine[None, None, None]) -> None:
+        assert self._group is not None
+        if previous := self._tasks.get(name):
+            previous.cancel()
+        self._tasks[name] = self._group.create_task(work)
 
     async def _follow(self, name: str, plugin: _Plugin) -> None:
         """Keeps the devices of a plugin up to date until it ends."""
@@ -194,6 +222,14 @@ class DevicePlugins:
             if self._plugins.get(name) is plugin:
                 del self._plugins[name]
             await plugin.channel.close()
+        await self._forget_later(name)
+
+    async def _forget_later(self, name: str) -> None:
+        """Forgets a resource whose plugin does not return. The Node keeps the number 0, until someone else sets one."""
+        await asyncio.sleep(_FORGET_AFTER_S)
+        self._seen.discard(name)
+        with suppress(OSError):  # Then the next kubelet forgets it.
+            self._save()
 
     def _report_changes(self, name: str, before: Mapping[str, bool], after: Mapping[str, bool]) -> None:
         changed = {device for device in {*before, *after} if before.get(device, True) != after.get(device, True)}
@@ -208,38 +244,56 @@ class DevicePlugins:
             for name in sorted(self._seen)
         }
 
-    async def _preferred(
-        self, pod: Pod, container: Container, resource: str, count: int, plugin: _Plugin
-    ) -> Collection[str]:
-        """Returns the devices that the plugin selects for a container, if it has preferences and there is a choice."""
-        uid = (pod.metadata and pod.metadata.uid) or ""
-        free = self._free(uid, resource, plugin)
-        if not plugin.has_preferences or not 0 < count < len(free) or self._assigned(uid, container, resource):
-            return ()
-        own = [
-            device
-            for each in self._assignments
-            if (each.pod, each.resource) == (uid, resource)
-            for device in each.devices
-        ]
-        request = plugins.PreferredAllocationRequest()
-        request.container_requests.add(
-            available_deviceIDs=free,
-            must_include_deviceIDs=[device for device in free if device in own][:count],
-            allocation_size=count,
-        )
-        try:
-            response = await _CALLS.ask(plugin.channel, request, timeout_s=_CALL_S)
-        except RpcError as error:
-            raise DevicesUnavailable(f"rpc error: code = {error.code.name} desc = {error.text}") from error
-        return {device for each in response.container_responses for device in each.deviceIDs}
+    def _plugin(self, resource: str) -> _Plugin:
+        """Returns the plugin of a resource. Raises DevicesUnavailable."""
+        if resource not in self._plugins:
+            raise DevicesUnavailable(f"no healthy devices present; cannot allocate unhealthy devices {resource}")
+        return self._plugins[resource]
 
-    def _assigned(self, pod_uid: str, container: Container, resource: str) -> list[str] | None:
-        """Returns the devices that a container already has; None if none were assigned."""
-        place = pod_uid, container.name, resource
-        return next(
-            (each.devices for each in self._assignments if (each.pod, each.container, each.resource) == place), None
-        )
+    async def _allocated(self, pod: Pod, container: Container, resource: str, count: int) -> Assignment:
+        """Returns the devices of a container, with the plugin's response. The plugin is asked only once."""
+        assert pod.metadata is not None and pod.metadata.uid is not None and pod.spec is not None
+        place = pod.metadata.uid, container.name, resource
+        known = next((each for each in self._assignments if (each.pod, each.container, each.resource) == place), None)
+        if known and known.response is not None:
+            return known
+        plugin = self._plugin(resource)
+        if (assignment := known) is None:
+            is_init = any(each.name == container.name for each in pod.spec.initContainers or ())
+            devices = await self._select(pod.metadata.uid, resource, count, plugin)
+            assignment = Assignment(*place, devices, is_passing=is_init and container.restartPolicy != "Always")
+            self._assignments.append(assignment)
+        try:
+            request = plugins.AllocateRequest()
+            request.container_requests.add(devices_ids=assignment.devices)
+            if not (responses := (await _ask(plugin, request)).container_responses):
+                raise DevicesUnavailable("no containers return in allocation response")
+        except DevicesUnavailable:
+            self._assignments = [each for each in self._assignments if each is known or each is not assignment]
+            raise
+        assignment.response, assignment.needs_start_call = responses[0].SerializeToString(), plugin.needs_start_call
+        self._save()
+        return assignment
+
+    async def _select(self, pod_uid: str, resource: str, count: int, plugin: _Plugin) -> list[str]:
+        """Returns free devices: first those of the pod's init containers, then those that the plugin prefers."""
+        own = [each.devices for each in self._assignments if (each.pod, each.resource) == (pod_uid, resource)]
+        free = self._free(pod_uid, resource, plugin)
+        reused = [device for device in free if any(device in devices for devices in own)]
+        preferred: Collection[str] = ()
+        if plugin.has_preferences and len(reused) < count < len(free):
+            request = plugins.PreferredAllocationRequest()
+            request.container_requests.add(
+                available_deviceIDs=free, must_include_deviceIDs=reused, allocation_size=count
+            )
+            preferred = {
+                each for response in (await _ask(plugin, request)).container_responses for each in response.deviceIDs
+            }
+            free = self._free(pod_uid, resource, plugin)  # Other pods may have got devices meanwhile.
+        if len(free) < count:
+            why = f"requested number of devices unavailable for {resource}. Requested: {count}, Available: {len(free)}"
+            raise DevicesUnavailable(why)
+        return sorted(free, key=lambda device: (device not in reused, device not in preferred))[:count]
 
     def _free(self, pod_uid: str, resource: str, plugin: _Plugin) -> list[str]:
         """Returns the healthy devices that a container of the pod can get, also those of its init containers."""
@@ -251,45 +305,33 @@ class DevicePlugins:
         }
         return [device for device, is_healthy in plugin.devices.items() if is_healthy and device not in used]
 
-    def _assign(
-        self, pod: Pod, container: Container, resource: str, count: int, plugin: _Plugin, preferred: Collection[str]
-    ) -> list[str]:
-        """Returns the IDs of a container's devices: the preferred ones that are still free, and then others."""
-        assert pod.metadata is not None and pod.metadata.uid is not None and pod.spec is not None
-        uid = pod.metadata.uid
-        if (assigned := self._assigned(uid, container, resource)) is not None:
-            return assigned
-        free = sorted(self._free(uid, resource, plugin), key=lambda device: device not in preferred)
-        if len(free) < count:
-            why = f"requested number of devices unavailable for {resource}. Requested: {count}, Available: {len(free)}"
-            raise DevicesUnavailable(why)
-        is_init = any(each.name == container.name for each in pod.spec.initContainers or ())
-        is_passing = is_init and container.restartPolicy != "Always"
-        self._assignments.append(Assignment(uid, container.name, resource, free[:count], is_passing))
-        self._save()
-        return free[:count]
-
-    async def _ask(self, plugin: _Plugin, ids: Sequence[str], needs: ContainerDevices) -> None:
-        """Adds what a plugin says about devices to the needs of their container."""
-        request = plugins.AllocateRequest(container_requests=[plugins.ContainerAllocateRequest(devices_ids=ids)])
-        try:
-            response = await _CALLS.ask(plugin.channel, request, timeout_s=_CALL_S)
-            if plugin.needs_start_call:
-                start = plugins.PreStartContainerRequest(devices_ids=ids)
-                await _CALLS.ask(plugin.channel, start, timeout_s=_CALL_S)
-        except RpcError as error:
-            raise DevicesUnavailable(f"rpc error: code = {error.code.name} desc = {error.text}") from error
-        for each in response.container_responses:
-            needs.environment |= _mapping(each.envs)
-            needs.mounts += each.mounts
-            needs.devices += each.devices
-            needs.cdi_ids += [device.name for device in each.cdi_devices]
-
     def _save(self) -> None:
-        new = self._file.with_suffix(".new")
-        new.write_bytes(msgspec.json.encode(self._assignments))
-        new.replace(self._file)
+        device_checkpoint.write(self._file, DeviceCheckpoint(self._seen, self._assignments))
 
 
-def _mapping(values: Mapping[str, str]) -> dict[str, str]:
-    return dict(values.items())
+async def _options(channel: Channel) -> plugins.DevicePluginOptions:
+    """Returns the options of a plugin, which may begin to listen shortly after its registration. Raises RpcError."""
+    for _ in range(int(_CONNECT_S / _CONNECT_EVERY_S)):
+        if attempt := None if channel.is_ready else channel.connect():
+            await asyncio.wait([attempt])
+        if channel.is_ready:
+            break
+        await asyncio.sleep(_CONNECT_EVERY_S)
+    response = await channel.call(_OPTIONS, b"", timeout_s=_CALL_S)
+    return decoded(plugins.DevicePluginOptions, response)
+
+
+async def _ask(plugin: _Plugin, request: Message) -> Any:
+    """Returns the response of a plugin. Raises DevicesUnavailable."""
+    try:
+        return await _CALLS.ask(plugin.channel, request, timeout_s=_CALL_S)
+    except RpcError as error:
+        raise DevicesUnavailable(f"rpc error: code = {error.code.name} desc = {error.text}") from error
+
+
+def _add(response: plugins.ContainerAllocateResponse, needs: ContainerDevices) -> None:
+    needs.environment |= dict(response.envs.items())
+    needs.annotations |= dict(response.annotations.items())
+    needs.mounts += response.mounts
+    needs.devices += response.devices
+    needs.cdi_ids += [device.name for device in response.cdi_devices]

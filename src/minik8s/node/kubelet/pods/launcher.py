@@ -225,6 +225,7 @@ class Launcher(msgspec.Struct, frozen=True):
             ],
             cdi_devices=[*(self.devices.cdi_devices(pod, container) if self.devices else ()), *assigned.cdi_ids],
         )
+        config.annotations.update(assigned.annotations | dict(config.annotations))
         try:
             container_id = await self.cri.create_container(sandbox_id, config, sandbox)
         except CriError as error:

@@ -1,0 +1,54 @@
+"""The file in which a kubelet keeps the resources of device plugins, and the devices that containers have."""
+
+from pathlib import Path
+
+import msgspec
+
+from minik8s.kit.process import formats
+
+FORMAT = 2
+"""Format 1 is a list of assignments without responses."""
+
+
+class Assignment(msgspec.Struct):
+    """The devices of one container."""
+
+    pod: str  # UID
+    container: str
+    resource: str
+    devices: list[str]
+    is_passing: bool = False  # of an init container, whose devices the next containers of the pod get
+    response: bytes | None = None  # the plugin's ContainerAllocateResponse; None until it has responded
+    needs_start_call: bool = False
+
+
+class DeviceCheckpoint(msgspec.Struct):
+    """What a kubelet has to know about devices after its restart."""
+
+    resources: set[str] = set()
+    assignments: list[Assignment] = []
+    format: int = FORMAT
+
+
+class _Format(msgspec.Struct):
+    format: int
+
+
+def read(file: Path) -> DeviceCheckpoint:
+    """Returns the content of a checkpoint, which is empty without the file. Raises ValueError, NewerFormat."""
+    try:
+        content = file.read_bytes()
+    except FileNotFoundError:
+        return DeviceCheckpoint()
+    outline = msgspec.json.decode(content, type=list[Assignment] | _Format)
+    if isinstance(outline, list):
+        return DeviceCheckpoint({assignment.resource for assignment in outline}, outline)
+    formats.check(file, outline.format, FORMAT)
+    return msgspec.json.decode(content, type=DeviceCheckpoint)
+
+
+def write(file: Path, checkpoint: DeviceCheckpoint) -> None:
+    """Replaces a checkpoint in one step. Raises OSError."""
+    new = file.with_suffix(".new")
+    new.write_bytes(msgspec.json.encode(checkpoint))
+    new.replace(file)
