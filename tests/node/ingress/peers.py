@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import gc
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
@@ -37,14 +38,17 @@ async def forwarding(*endpoints: Endpoint, **options: Any) -> AsyncIterator[int]
     listener = listen_at((IP, 0))
     async with contextlib.aclosing(Upstream()) as upstream, serving(serve, {listener: None}):
         yield listener.getsockname()[1]
+    gc.collect(1)  # A task reports its error when it is freed.
     assert errors == []
 
 
 @contextlib.asynccontextmanager
 async def backend(handle: Handler) -> AsyncIterator[Endpoint]:
     """A server that calls `handle` for each connection, and closes it afterwards."""
+    running = []  # A handler that waits for ever would otherwise be freed.
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        running.append(asyncio.current_task())
         with contextlib.closing(writer), contextlib.suppress(OSError, EOFError, asyncio.CancelledError):
             await handle(reader, writer)
 

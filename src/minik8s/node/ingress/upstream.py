@@ -83,10 +83,12 @@ class Upstream:
         self, endpoint: Endpoint, target: Target, request: BackendRequest, inform: Inform | None
     ) -> ProxyResponse:
         is_http2 = target.protocol in ("H2C", "H2") and not request.upgrade
-        has_name = is_http2 or request.upgrade
-        name = target.identity.hostname if target.identity else host_of(request.authority) if has_name else ""
-        port = reached_at(endpoint.ip, endpoint.port)
-        address = BackendAddress(endpoint.ip, port, _context(target, is_http2=is_http2), name, target.identity)
+        context, name = _context(target, is_http2=is_http2), ""
+        if target.identity:
+            name = target.identity.hostname
+        elif context and (is_http2 or request.upgrade):
+            name = host_of(request.authority)
+        address = BackendAddress(endpoint.ip, reached_at(endpoint.ip, endpoint.port), context, name, target.identity)
         self._clients = self._clients or _new_clients()
         client = self._clients[1] if is_http2 else self._clients[0]
 

@@ -4,6 +4,7 @@ import asyncio
 import socket
 
 import pytest
+import uvloop
 
 from minik8s.node.ingress.backends import Endpoint
 from tests.control.apiserver.harness import scenario
@@ -13,8 +14,7 @@ CHUNKED = "Transfer-Encoding: chunked"
 SIZES = [size + step for size in (1, 16 << 10, 64 << 10, 256 << 10, 512 << 10) for step in (-1, 0, 1)]
 
 
-@scenario
-async def test_a_connection_to_a_backend_serves_the_next_request_after_a_body_of_any_size():
+def test_a_connection_to_a_backend_serves_the_next_request_after_a_body_of_any_size():
     connections = []
 
     async def handle(reader, writer):
@@ -23,10 +23,13 @@ async def test_a_connection_to_a_backend_serves_the_next_request_after_a_body_of
             size = int((await head(reader)).split()[1][1:])
             writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (size, bytes(size)))
 
-    async with backend(handle) as endpoint, forwarding(endpoint, read_timeout_s=20) as port:
-        for size in [*SIZES, *range(270_000, 500_000, 10_000)]:
-            response = await exchange(port, request("GET", f"/{size}"))
-            assert (response[9:12], len(response.partition(b"\r\n\r\n")[2])) == (b"200", size)
+    async def run() -> None:
+        async with backend(handle) as endpoint, forwarding(endpoint, read_timeout_s=20) as port:
+            for size in [*SIZES, *range(270_000, 500_000, 10_000)]:
+                response = await exchange(port, request("GET", f"/{size}"))
+                assert (response[9:12], len(response.partition(b"\r\n\r\n")[2])) == (b"200", size)
+
+    uvloop.run(run())  # Unlike asyncio's loop, it reads several times before a task gets its turn.
     assert len(connections) == 1
 
 

@@ -106,12 +106,18 @@ async def test_a_body_has_the_declared_length(size: int, expected: str):
         assert await client.response(1) == expected
 
 
-@pytest.mark.parametrize(("stream_id", "fields"), [(2, {}), (1, {"content-length": "+5"})])
 @scenario
-async def test_a_wrong_stream_or_length_ends_the_connection(stream_id: int, fields: dict[str, str]):
+async def test_a_stream_that_only_servers_may_open_ends_the_connection():
     async with connected() as client:
-        client.send(stream_id, GET | fields)
-        assert await client.response(stream_id) == "closed 1"
+        client.send(2, GET)
+        assert await client.response(2) == "closed 1"
+
+
+@scenario
+async def test_an_invalid_length_is_refused():
+    async with connected() as client:
+        client.send(1, GET | {"content-length": "+5"})
+        assert await client.response(1) in ("closed 1", "reset 1")  # It depends on the version of h2.
 
 
 @pytest.mark.parametrize("length", [0, 100], ids=["data beyond a length of 0", "trailers after a short body"])

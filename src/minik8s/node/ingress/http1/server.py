@@ -76,8 +76,8 @@ class Http1ServerConnection(Http1Connection):
                     self._take_back_input()
                     self._http = h11.Connection(h11.SERVER)
                     self._set_timer(self._disconnect)
+                    await self.drain()
                     if self._input:
-                        await self.drain()
                         await asyncio.sleep(0)  # Thousands of pipelined requests must not block other connections.
                     await self._answer()
                 if self._http.our_state in (h11.SEND_BODY, h11.ERROR):
