@@ -22,14 +22,14 @@ class MemberChannel:
     """A channel to a Member."""
 
     def __init__(self, address, member):
-        self.address, self._member, self._closed = address, member, asyncio.Event()
+        self.address, self._member, self.closed = address, member, asyncio.Event()
 
     async def call(self, path, data, *, timeout_s):
         member, is_write = self._member, path.endswith("/Txn")
         member.writes += is_write
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_s if member.is_frozen else member.write_s * is_write):
-                await self._closed.wait()
+                await self.closed.wait()
                 raise RpcError(StatusCode.UNAVAILABLE, "closed")
         if member.is_frozen:
             raise RpcError(StatusCode.DEADLINE_EXCEEDED, "")
@@ -38,7 +38,15 @@ class MemberChannel:
         return rpc.StatusResponse(leader=1, raftTerm=member.term).SerializeToString()
 
     async def close(self):
-        self._closed.set()
+        self.closed.set()
+
+
+def store_of(members):
+    class Store(EtcdStore):
+        def _channel(self, address):
+            return MemberChannel(address, members[address])
+
+    return Store(EtcdConfig(tuple(members)))
 
 
 @pytest.mark.parametrize(
@@ -55,12 +63,8 @@ def test_a_write_is_given_up_when_another_leader_or_member_can_decide_it(
 ):
     members = {name: Member() for name in "abc"}
 
-    class Store(EtcdStore):
-        def _channel(self, address):
-            return MemberChannel(address, members[address])
-
     async def main():
-        loop, store = asyncio.get_running_loop(), Store(EtcdConfig(tuple(members)))
+        loop, store = asyncio.get_running_loop(), store_of(members)
         await store.txn(rpc.TxnRequest())
         members["a"].write_s = 8.0
         members.get(frozen, Member()).is_frozen = True
@@ -71,6 +75,21 @@ def test_a_write_is_given_up_when_another_leader_or_member_can_decide_it(
         members["a"].write_s, members[next_member].writes = 0.0, 0
         await store.txn(rpc.TxnRequest())
         assert members[next_member].writes == 1
+        await store.close()
+
+    run(main())
+
+
+def test_after_an_election_the_connections_to_other_members_close_so_that_their_watches_move():
+    members = {name: Member() for name in "ab"}
+
+    async def main():
+        store = store_of(members)
+        await store.txn(rpc.TxnRequest())
+        assert [channel.closed.is_set() for channel in store._channels] == [False, False]
+        members["a"].term = 2
+        await store.txn(rpc.TxnRequest())
+        assert [channel.closed.is_set() for channel in store._channels] == [False, True]
         await store.close()
 
     run(main())

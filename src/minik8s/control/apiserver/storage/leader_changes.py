@@ -18,10 +18,13 @@ _SILENT_S = 3.0  # as long as one attempt of a read may take
 
 
 class LeaderChanges:
-    """Watches over the calls of one client. `abandon(stuck, better)` ends the calls of a channel, and names another."""
+    """Watches over the calls of one client.
+
+    `abandon(stuck, better, term)` ends the calls of a channel; `better` has reported a leader in `term`.
+    """
 
     def __init__(
-        self, channels: Callable[[], Sequence[Channel]], abandon: Callable[[Channel, Channel], Awaitable[None]]
+        self, channels: Callable[[], Sequence[Channel]], abandon: Callable[[Channel, Channel, int], Awaitable[None]]
     ) -> None:
         self.term = 0  # of the last response
         self._channels = channels
@@ -73,8 +76,7 @@ class LeaderChanges:
         stuck, term, started_s = oldest
         is_silent = now_s - max(started_s, responded_s.get(stuck, 0.0)) > _SILENT_S
         if 0 < term < status.raftTerm or is_silent:
-            self.term = status.raftTerm
-            await self._abandon(stuck, channel)
+            await self._abandon(stuck, channel, status.raftTerm)
 
     def _oldest(self) -> tuple[Channel, int, float] | None:
         return next(iter(self._calls.values()), None)

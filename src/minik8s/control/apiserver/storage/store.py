@@ -171,12 +171,12 @@ class EtcdStore:
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         response = rpc.RangeResponse.FromString(await self._read("KV/Range", request))
-        self._leader_changes.term = response.header.raft_term
+        await self._note_term(response.header.raft_term)
         return response
 
     async def txn(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
         response = rpc.TxnResponse.FromString(await self._write("KV/Txn", request))
-        self._leader_changes.term = response.header.raft_term
+        await self._note_term(response.header.raft_term)
         return response
 
     async def compact(self, request: rpc.CompactionRequest) -> rpc.CompactionResponse:
@@ -213,9 +213,10 @@ class EtcdStore:
         while True:
             await sleep(until_tick_s(asyncio.get_running_loop().time(), self._config.follow_every_s))
             with contextlib.suppress(StoreError):
-                response = await self._read("Cluster/MemberList", rpc.MemberListRequest())
-                members = rpc.MemberListResponse.FromString(response).members
-                self._go_by(endpoints_of(members, self._config.endpoints))
+                data = await self._read("Cluster/MemberList", rpc.MemberListRequest())
+                response = rpc.MemberListResponse.FromString(data)
+                await self._note_term(response.header.raft_term)
+                self._go_by(endpoints_of(response.members, self._config.endpoints))
             if self._current and await is_healthy(self._channels[0]):
                 self._current = 0  # Prefer the first endpoint: others may be on machines that disappear without notice.
 
@@ -274,13 +275,21 @@ class EtcdStore:
         if self._channels[self._current] is channel and len(self._channels) > 1:
             self._current = (self._current + 1) % len(self._channels)
 
-    async def _abandon(self, stuck: Channel, better: Channel) -> None:
+    async def _note_term(self, term: int) -> None:
+        """Records the term of a response. After an election, watches at other members end: one may be frozen."""
+        before, self._leader_changes.term = self._leader_changes.term, term
+        if 0 < before < term:
+            for channel in [each for each in self._channels if each is not self._channels[self._current]]:
+                await channel.close()
+
+    async def _abandon(self, stuck: Channel, better: Channel, term: int) -> None:
         """Ends the calls and watches of a channel, and continues at the endpoint of `better`, which may be the same."""
         if stuck in self._channels and better in self._channels:
             self._current = self._channels.index(better)
             # A new channel, so that the failures of the old one do not make `_leave` switch again.
             self._channels[self._channels.index(stuck)] = self._channel(stuck.address)
         await stuck.close()
+        await self._note_term(term)
 
     def _answered(self, channel: Channel) -> None:
         """Logs a change of the endpoint, only after a response: failing endpoints change several times a second."""
