@@ -100,11 +100,14 @@ async def watch(api: RestTransport, revision: int, seen: Observations) -> None:
     while True:
         try:
             events = await api.watch(_request("watch", resourceVersion=str(revision)))
-            async for event in events:
-                document, revision = json.loads(event.object), event.revision
-                step = "delete" if event.type == "DELETED" else document.get("data", {}).get("step", "")
-                seen.events[document["metadata"]["name"], step] += 1
-                seen.seen_s.setdefault((document["metadata"]["name"], step), time.monotonic())
+            try:
+                async for event in events:
+                    document, revision = json.loads(event.object), event.revision
+                    step = "delete" if event.type == "DELETED" else document.get("data", {}).get("step", "")
+                    seen.events[document["metadata"]["name"], step] += 1
+                    seen.seen_s.setdefault((document["metadata"]["name"], step), time.monotonic())
+            finally:
+                await events.close()
         except StatusError as error:
             if error.code == 410:
                 raise

@@ -87,3 +87,22 @@ def test_a_server_that_is_not_there_is_unavailable():
         await transport.close()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(("verb", "requests"), [("update", 1), ("delete", 1), ("get", 2)])
+def test_only_a_read_is_sent_again_after_the_server_has_closed_the_connection(verb, requests):
+    async def main():
+        heads = []
+
+        async def vanish(reader, writer):
+            heads.append(await reader.readuntil(b"\r\n\r\n"))
+            writer.close()
+
+        async with await asyncio.start_server(vanish, "127.0.0.1", 0) as server:
+            transport = RestTransport(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+            with pytest.raises(StatusError) as caught:
+                await transport.call(Request(verb, "", "v1", "configmaps", "default", "a"))
+            await transport.close()
+        assert (caught.value.reason, len(heads)) == ("Timeout", requests)
+
+    asyncio.run(main())

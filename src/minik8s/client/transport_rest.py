@@ -15,7 +15,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response, WatchEvent
 from minik8s.kit.crypto.tls import machine_trust
-from minik8s.kit.net.http_client import open_session
+from minik8s.kit.net.http_client import open_session, send_writes_once
 
 _METHODS = {
     "get": "GET",
@@ -95,7 +95,9 @@ class RestTransport:
     def _send(self, request: Request, timeout: aiohttp.ClientTimeout) -> Any:
         if self._session is None:
             connector = aiohttp.TCPConnector(ssl=self._tls or machine_trust(), limit=0)
-            self._session = open_session(connector, headers=self._headers, read_bufsize=_LINE_BYTES_MAX // 64)
+            self._session = open_session(
+                connector, headers=self._headers, read_bufsize=_LINE_BYTES_MAX // 64, middlewares=(send_writes_once,)
+            )
         headers = {"Accept": JSON}
         if request.body:
             headers["Content-Type"] = request.content_type

@@ -37,6 +37,19 @@ if "max_headers" in inspect.signature(aiohttp.ClientSession).parameters:  # Olde
     _LIMITS["max_headers"] = HEADER_BYTES_MAX // 64
 
 
+async def send_writes_once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    """A middleware that keeps aiohttp from repeating a PUT or DELETE whose connection has closed, as Go's clients.
+
+    The server may have executed it.
+    """
+    try:
+        return await send(request)
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+        if request.method not in ("PUT", "DELETE") or isinstance(error, aiohttp.ClientConnectorError):
+            raise
+        raise aiohttp.ClientConnectionError(str(error)) from error
+
+
 def proxy_for(settings: ProxySettings, url: URL) -> URL | None:
     """Returns the proxy for `url` in the form that aiohttp expects. Raises ValueError."""
     return proxy_url(settings.find(url.scheme, url.host or "", url.port))

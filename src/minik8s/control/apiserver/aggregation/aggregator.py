@@ -28,7 +28,7 @@ from minik8s.control.apiserver.webhook_client import PodsNotRunning, ServiceRead
 from minik8s.kit.crypto import tls
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
-from minik8s.kit.net.http_client import open_session
+from minik8s.kit.net.http_client import open_session, send_writes_once
 
 CONNECT_TIMEOUT_S = 5.0
 
@@ -209,7 +209,7 @@ class Aggregator:
     def _open(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(limit=0)  # No limit, because watches keep their connections open.
-            self._session = open_session(connector, auto_decompress=False)
+            self._session = open_session(connector, auto_decompress=False, middlewares=(send_writes_once,))
         return self._session
 
 

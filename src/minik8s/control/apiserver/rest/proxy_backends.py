@@ -28,7 +28,7 @@ from minik8s.control.apiserver.streams.kubelets import CONNECT_TIMEOUT_S, Kubele
 from minik8s.kit.crypto.tls import unchecked_context
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
-from minik8s.kit.net.http_client import open_session
+from minik8s.kit.net.http_client import open_session, send_writes_once
 from minik8s.kit.rootless.ports import reached_at
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
@@ -198,7 +198,9 @@ class Proxies:
     def _open(self) -> aiohttp.ClientSession:
         if self._session is None:
             # No limits: each proxied request belongs to a client connection, and may last as long as that.
-            self._session = open_session(aiohttp.TCPConnector(limit=0), auto_decompress=False)
+            self._session = open_session(
+                aiohttp.TCPConnector(limit=0), auto_decompress=False, middlewares=(send_writes_once,)
+            )
         return self._session
 
 
