@@ -16,7 +16,8 @@ class _VirtualSelector(selectors.DefaultSelector):
         self.now_s = 0.0
 
     def select(self, timeout: float | None = None) -> list[Any]:
-        ready = super().select(0)
+        # The only file of most loops is their own wake-up socket, whose callbacks are already scheduled.
+        ready = super().select(0) if timeout is None or len(self.get_map()) > 1 else []
         if not ready and timeout is None:
             raise RuntimeError("deadlock: nothing is scheduled")
         if not ready and timeout:

@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 
 from minik8s.control.apiserver import cel
 from minik8s.control.apiserver.cel import DYN, Budget, CelError, CostExceeded
+from minik8s.control.apiserver.cel.errors import COST_MAX
+from tests.thorough import IS_THOROUGH
 
 WORDS = r"""self oldSelf a b 1 2u 3.5 'x' "y" b'z' [ ] { } ( ) . .? , : ? + - * / % == != < <= in && || ! true null
     has all exists map filter size matches format join split replace lists.range cel.bind optional.of quantity ip cidr
@@ -59,10 +61,11 @@ EXPENSIVE = [
 @pytest.mark.parametrize("source", EXPENSIVE, ids=range(len(EXPENSIVE)))
 def test_what_costs_too_much_is_ended_and_never_forgiven(source):
     program = cel.compile_stored(source, ["self"])
+    share = 1 if IS_THOROUGH or source == EXPENSIVE[0] else 0.1  # of the usual budget, and so of the time
     started = time.process_time()
     with pytest.raises(CostExceeded, match="actual cost limit exceeded"):
-        program.evaluate({"self": LIST})
-    assert time.process_time() - started < SECONDS_MAX
+        program.evaluate({"self": LIST}, None if share == 1 else Budget(int(COST_MAX * share)))
+    assert time.process_time() - started < SECONDS_MAX * share
 
 
 def test_regular_expressions_take_linear_time():

@@ -38,6 +38,11 @@ class BootstrapPolicy(msgspec.Struct, frozen=True):
 
 def policy() -> BootstrapPolicy:
     """Returns a new copy of all default RBAC objects."""
+    return msgspec.json.decode(_encoded_policy(), type=BootstrapPolicy)
+
+
+@cache
+def _encoded_policy() -> bytes:
     result = BootstrapPolicy()
     for name, rules in _roles(CLUSTER_ROLES):
         result.clusterroles.append(_cluster_role(name, rules))
@@ -58,7 +63,7 @@ def policy() -> BootstrapPolicy:
         binding = _binding(namespace, role, name, [_subject(word) for word in words])
         (result.rolebindings if namespace else result.clusterrolebindings).append(binding)
     _aggregate(result.clusterroles)
-    return result
+    return msgspec.json.encode(result)
 
 
 @cache
