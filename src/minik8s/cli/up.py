@@ -252,6 +252,8 @@ def command(
     if program and not install.paths:
         hint = ": a PROGRAM needs --install" if "/" in program[0] or program[1:] else ""
         raise click.UsageError(f"Got unexpected extra argument ({program[0]}){hint}")
+    if program and engine == "oci":
+        raise click.UsageError("the nodes of --engine oci cannot reach a PROGRAM of this machine: use --engine fake")
     installation = install.load(split_programs(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(

@@ -56,6 +56,8 @@ def why_shared_ports(installation: Installation, engine: str) -> str:
 class LocalPod:
     """Everything around one replaced container, during a `with` block. Raises InstallError at its beginning."""
 
+    name: str
+    """The name of the pod, which is also its host name."""
     command: list[str]
     """Starts the program in the pod."""
     environment: dict[str, str]
@@ -67,7 +69,9 @@ class LocalPod:
         """Prepare a pod. `number` distinguishes the pods of one cluster."""
         self._cluster, self._installation, self._replaced, self._number = cluster, installation, container, number
         self._api = api_of(cluster)
-        self._directory = (cluster.directory / FOLDER / f"{container.workload}-{number}").resolve()
+        self._directory = (
+            cluster.directory / FOLDER / f"{container.namespace}.{container.workload}-{number}"
+        ).resolve()
         self._objects: dict[ObjectReference, ConfigMap | Secret] = {}
         self._lock, self._has_ended = threading.Lock(), threading.Event()
         self._stack = ExitStack()
@@ -144,7 +148,8 @@ class LocalPod:
     def _set_up(self, stack: ExitStack) -> None:
         """Create the sandbox, and compute the command and its variables."""
         assert self._pod.metadata and self._pod.metadata.name
-        name, api = self._pod.metadata.name, urlsplit(self._cluster.url)
+        self.name = name = self._pod.metadata.name
+        api = urlsplit(self._cluster.url)
         assert api.hostname and api.port
         variables = env.environment(
             self._pod, self._container, objects=self._objects, services=(), addresses=_ADDRESSES

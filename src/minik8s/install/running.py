@@ -114,7 +114,7 @@ def running(
 
 def log_of(directory: Path, container: ReplacedContainer) -> Path:
     """Return the file with the output of a container's program, in the directory of a cluster."""
-    return directory / FOLDER / f"{container.workload}.{container.name}.log"
+    return directory / FOLDER / f"{container.namespace}.{container.workload}.{container.name}.log"
 
 
 def _signal(process: "subprocess.Popen[bytes]", number: int) -> None:

@@ -18,6 +18,8 @@ _FOLDER = ".sweeps"  # No cluster can have this name.
 def file_for(scenario: Scenario) -> Path:
     """Return the file for the findings of a scenario. Raises ClusterError if there is no home directory."""
     paths = [str(path.absolute()) for path in (*scenario.crds, *scenario.given)]
+    if scenario.installation:  # Most Kubebuilder projects have the same command and the same steps.
+        paths += [str(Path.cwd()), *map(str, scenario.installation.containers)]
     text = json.dumps([[[*line] for line in scenario.programs], [name for name, _ in scenario.steps], paths])
     return default_data_directory() / _FOLDER / f"{hashlib.sha256(text.encode()).hexdigest()[:16]}.json"
 

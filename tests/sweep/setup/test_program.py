@@ -3,7 +3,12 @@
 import sys
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
+import pytest
+
+from minik8s.sweep.observation.changes import ChangeLog, StoreChange
+from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.program import Programs, SweptProgram, utilization
 from tests.waiting import wait_until
 
@@ -68,3 +73,28 @@ def test_a_program_that_waits_for_a_cpu_now_and_then_is_idle() -> None:
     assert utilization(used_s=0.01, waited_s=0.4, passed_s=0.6) < 0.1
     assert utilization(used_s=0.06, waited_s=0.54, passed_s=0.6) > 0.9
     assert utilization(used_s=0.0, waited_s=0.0, passed_s=0.0) == 0
+
+
+@pytest.mark.parametrize("pods", [["web"], ["web", "web-1"]], ids=["alone", "with a standby"])
+def test_the_leader_is_killed_and_waits_for_its_lease_only_if_another_can_take_it(
+    tmp_path: Path, pods: list[str]
+) -> None:
+    watch, deleted = ChangeLog(), list[str]()
+    lease = b'{"spec": {"holderIdentity": "web_1234"}}'
+    watch.changes += [
+        StoreChange("leases/kube-node-lease/node-0", lease, False, 1, 0.0),
+        StoreChange("leases/system/web", lease, True, 2, 0.0),
+    ]
+    instances = [
+        SweptProgram(["/bin/sleep", "600"], {}, tmp_path / "log", "web", SimpleNamespace(name=name)) for name in pods
+    ]
+    programs = Programs(instances, ProgramLeases(watch, deleted.append), has_standby=len(pods) > 1)
+    programs.start()
+    try:
+        before = [program.processes() for program in instances]
+        programs.restart_killed("web")
+        assert instances[0].processes() != before[0]
+        assert [program.processes() for program in instances[1:]] == before[1:]
+        assert deleted == ([] if pods[1:] else ["/apis/coordination.k8s.io/v1/namespaces/system/leases/web"])
+    finally:
+        programs.stop()

@@ -38,7 +38,7 @@ def programs_in(cluster: ClusterHandle, scenario: Scenario, leases: ProgramLease
             line = [_with_ports(word.replace("{kubeconfig}", environment["KUBECONFIG"])) for word in line]
             log = directory / f"program-{number}.log"
             programs.append(SweptProgram(line, environment | {VARIABLE: mark}, log, user, pod))
-        together = Programs(programs, leases, has_standby=len(programs) > max(len(containers), 1))
+        together = Programs(programs, leases if containers else None, has_standby=len(programs) > len(containers))
         stack.callback(together.stop)
         yield together
 

@@ -98,7 +98,7 @@ class SweptProgram:
 
     def holds(self, holders: Iterable[str]) -> bool:
         """Whether the program is among the holders of Leases, whose identities begin with the name of their pod."""
-        return self._pod is not None and self._pod.environment["HOSTNAME"] in {each.split("_")[0] for each in holders}
+        return self._pod is not None and self._pod.name in {each.split("_")[0] for each in holders}
 
     def processes(self) -> list[int]:
         """Return the process of the program and all its descendants."""
@@ -128,7 +128,7 @@ class Programs:
     def __init__(
         self, programs: Sequence[SweptProgram], leases: ProgramLeases | None = None, *, has_standby: bool = False
     ) -> None:
-        """`has_standby`: whether another program may take over the Lease of one that has ended."""
+        """`leases` are those of an installed operator. `has_standby`: whether another instance can take them over."""
         self.programs, self._leases, self._has_standby = programs, leases, has_standby
         self._due: dict[int, float] = {}  # program → when to start it again
         self._cpu_samples: deque[tuple[float, CpuTimes]] = deque(maxlen=_CPU_SAMPLES + 1)  # with the time of each

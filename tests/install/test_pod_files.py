@@ -1,0 +1,32 @@
+"""The mounts of a replaced container, and its arguments where nothing can be mounted."""
+
+from pathlib import Path
+
+import pytest
+
+from minik8s.api.core_v1 import Container, Pod, PodSpec, SecretVolumeSource, Volume, VolumeMount
+from minik8s.install.pod_files import mounts, relocated, without_leader_election
+
+
+def test_an_empty_directory_does_not_hide_the_project() -> None:
+    paths = {"home": "/home", "cache": "/cache", "cert": "/tmp/certs"}
+    container = Container(name="a", volumeMounts=[VolumeMount(name=name, mountPath=at) for name, at in paths.items()])
+    volumes = [Volume(name="home"), Volume(name="cache"), Volume(name="cert", secret=SecretVolumeSource())]
+    pod = Pod(spec=PodSpec(containers=[container], volumes=volumes))
+    assert mounts(pod, container, Path("/v"), [Path("/home/ada/operator")]) == {
+        Path("/cache"): Path("/v/cache"),
+        Path("/tmp/certs"): Path("/v/cert"),
+    }
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("--config=/etc/a/b.yaml", "--config=/v/a/b.yaml"), ("/etc/a/c/d", "/v/c/d"), ("/etc/ab", "/etc/ab"), ("", "")],
+)
+def test_a_mounted_path_is_replaced_by_its_place(text: str, expected: str) -> None:
+    assert relocated(text, {Path("/etc/a"): Path("/v/a"), Path("/etc/a/c"): Path("/v/c")}) == expected
+
+
+def test_only_the_switch_of_the_leader_election_is_changed() -> None:
+    command = ["--leader-elect", "--leader-elect-lease-duration=1s"]
+    assert without_leader_election(command) == ["--leader-elect=false", command[1]]
