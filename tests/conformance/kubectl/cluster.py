@@ -25,6 +25,7 @@ users: [{{name: u, user: {{client-certificate: {cert}, client-key: {key}}}}}]
 contexts: [{{name: x, context: {{cluster: c, user: u}}}}]
 current-context: x
 """
+ONE_THREAD = {"GOMAXPROCS": "1"}  # A short run of kubectl then takes less CPU time.
 
 
 def find_kubectl(version: str = "1.31") -> str | None:
@@ -115,7 +116,7 @@ class Cluster:
 
     def environment(self) -> dict[str, str]:
         """kubectl's own: caches stay below `directory`."""
-        return os.environ | {"HOME": str(self.directory), "KUBECACHEDIR": str(self.directory / "cache")}
+        return os.environ | ONE_THREAD | {"HOME": str(self.directory), "KUBECACHEDIR": str(self.directory / "cache")}
 
     def get(self, path: str, identity: Identity | None = None, **headers: str) -> tuple[int, bytes]:
         """(status, body) of a plain request."""

@@ -46,6 +46,10 @@ ROLE = {
     "rules": [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get"]}],
 }
 READY = '{"status":{"conditions":[{"type":"Ready","status":"True"}],"phase":"Running"}}'
+DESCRIBED = (
+    *("pod/p", "deploy/web", "svc/np", "cj/cj", "job/j", "secret/s", "sa/sa"),
+    *("ingress/i", "role/r", "rolebinding/rb", "quota/q", "pdb/pdb", "ns/<ns>"),
+)
 
 
 @dataclass(frozen=True)
@@ -143,14 +147,7 @@ STORY = {
         ("get pod nope", 'pods "nope" not found', None, True),
         ("get events", ""),
         ("events --for pod/p", ""),
-        *(
-            (f"describe {kind}", "Name:")
-            for kind in ("pod p", "deploy web", "svc np", "cj cj", "job j", "secret s", "sa sa")
-        ),
-        *(
-            (f"describe {kind}", "Name:")
-            for kind in ("ingress i", "role r", "rolebinding rb", "quota q", "pdb pdb", "ns <ns>")
-        ),
+        (f"describe {' '.join(DESCRIBED)}", "(?s)" + ".*".join(f"^Name: +{each.split('/')[1]}$" for each in DESCRIBED)),
         ("cluster-info dump --namespaces=<ns> -o json", '"ConfigMapList"|"PodList"'),
         ("top pod", "Metrics API not available", None, True),
     ),

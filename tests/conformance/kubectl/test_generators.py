@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 from functools import partial
 
 import pytest
@@ -46,20 +47,25 @@ def split(line: str) -> list[str]:
 @pytest.mark.parametrize("version", VERSIONS)
 def test_every_generator_makes_what_it_says(cluster: Cluster, namespace: str, version: str):
     kubectl = partial(cluster.kubectl, "--namespace", namespace, version=version)
-    for line, place, expected in GENERATORS:
-        line, place = (text.replace("V", version.replace(".", "")) for text in (line, place))
-        kubectl("create", *split(line))
-        made = json.loads(kubectl("get", place, "-o", "json"))
-        assert {key: made[key] for key in expected} == expected, place
-        assert made["metadata"]["name"] in kubectl("get", place)
+    short = version.replace(".", "")
+    for line, _, _ in GENERATORS:
+        kubectl("create", *split(line.replace("V", short)))
+    places = [place.replace("V", short) for _, place, _ in GENERATORS]
+    made = dict(zip(places, json.loads(kubectl("get", *places, "-o", "json"))["items"], strict=True))
+    tables = kubectl("get", *places)
+    for (place, document), (_, _, expected) in zip(made.items(), GENERATORS, strict=True):
+        assert {key: document[key] for key in expected} == expected, place
+        assert re.search(rf"^{document['kind'].lower()}\S*/{document['metadata']['name']} ", tables, re.MULTILINE), (
+            place
+        )
     budget = ["pdb", "p", "--selector=app=web", "--min-available=50%"]
     kubectl("create", *budget)
-    web = json.loads(kubectl("get", "deployment", "web", "-o", "json"))
+    web = made["deployment/web"]
     container = web["spec"]["template"]["spec"]["containers"][0]
     assert (web["spec"]["replicas"], container["ports"]) == (2, [{"containerPort": 80, "protocol": "TCP"}])
     assert "stdin" not in container
     assert "hostNetwork" not in web["spec"]["template"]["spec"]
-    job = json.loads(kubectl("get", "job", "from-cron", "-o", "json"))
+    job = made["job/from-cron"]
     assert job["metadata"]["ownerReferences"][0]["kind"] == "CronJob"
     assert job["spec"]["selector"]["matchLabels"] == {"batch.kubernetes.io/controller-uid": job["metadata"]["uid"]}
     assert "50%" in kubectl("get", "pdb")
@@ -73,8 +79,9 @@ def test_every_generator_makes_what_it_says(cluster: Cluster, namespace: str, ve
         "0",
     ]
     assert "deployment.apps/web" in kubectl("get", "all", "-o", "name")
-    for place in ("deployment/web", "job/j", "cronjob/cj", "ingress/i", "secret/s", "role/r", "pdb/p", "quota/q"):
-        assert "Name:" in kubectl("describe", place)
+    places = ["deployment/web", "job/j", "cronjob/cj", "ingress/i", "secret/s", "role/r", "pdb/p", "quota/q"]
+    described = re.findall(r"^Name: +(\S+)", kubectl("describe", *places), re.MULTILINE)
+    assert described == [place.partition("/")[2] for place in places]
 
 
 def test_everything_that_is_discovered_can_be_listed_and_explained(cluster: Cluster, namespace: str):
