@@ -147,6 +147,14 @@ MISTAKES = (
     situation("cron-job", "cronjob/nightly", "it is suspended", COMMAND,
               manifest("batch/v1/CronJob", "nightly",
                        f"spec: {{suspend: true, schedule: '0 3 * * *', jobTemplate: {{{job_spec()}}}}}")),
+    situation("suspended-job", "job/once", "it is suspended", COMMAND, job("once", spec=", suspend: true")),
+    situation("failed-job", "job/once", "container c ended with exit code 3", ADVICE,
+              job("once", spec=", backoffLimit: 0", metadata=simulated(exit_code="3"))),
+    situation("port-name", "service/web", "its pods have no port htpt, but http", COMMAND,
+              deployment(container=", ports: [{name: http, containerPort: 8080}]"),
+              service(port="port: 80, targetPort: htpt")),
+    situation("account-name", WEB, "there is no ServiceAccount NS/defualt, but default", COMMAND,
+              deployment(pod=", serviceAccountName: defualt")),
     situation("slow-start", WEB, "0 of 1 pods are ready", UNKNOWN,
               deployment(metadata=simulated(ready_after_seconds="3600")), "until deployment/web status.replicas=1"),
     situation("unknown-kind", "configmap/plain", "no check for this kind", UNKNOWN,
@@ -167,6 +175,8 @@ OF_NODES = (
     (
         situation("request", WEB, "left for the pod's request of 900", CONDITIONAL,
                   "uncordon node-0 node-1", deployment(container=", resources: {requests: {cpu: 900}}")),
+        situation("daemon-set", "daemonset/agent", "left for the pod's request of 921600Mi", CONDITIONAL,
+                  workload("DaemonSet", "agent", container=", resources: {requests: {memory: 900Gi}}")),
     ),
 )
 # fmt: on

@@ -18,7 +18,7 @@ import yaml
 
 from minik8s.cli import why
 from minik8s.kubectl import root
-from minik8s.kubectl.connection.command_line import parse
+from minik8s.kubectl.connection.command_line import Flags, parse
 from minik8s.kubectl.connection.discovery import Discovery
 from minik8s.kubectl.connection.errors import CommandError, StatusFailure
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
@@ -77,14 +77,25 @@ class Run:
     def __init__(self, situation: Situation, kubeconfig: str, shared: CommandContext) -> None:
         self.situation, self.namespace, self.kubeconfig = situation, f"why-{situation.name}", kubeconfig
         self.question = self.filled(situation.question)
-        self.kubectl = _context(kubeconfig, self.namespace)
-        self.kubectl.rest, self.kubectl.discovery = shared.rest, shared.discovery
+        self.shared = shared
+        self.kubectl = self.context(_context(kubeconfig, self.namespace).flags)
+
+    def context(self, flags: Flags) -> CommandContext:
+        """Returns a context with the connection and the discovery of all situations, which cost more than a command."""
+        kubectl = CommandContext(flags)
+        kubectl.rest, kubectl.discovery = self.shared.rest, self.shared.discovery
+        return kubectl
 
     def filled(self, text: str) -> str:
         return re.sub(r"\bNS\b", self.namespace, text)
 
     def play(self) -> Waiting:
         yield from self.arrange()
+        yield from self.check()
+        if (kind := self.question.partition("/")[0]) in ("hpa", "cronjob"):  # They would keep the cluster busy.
+            self.kubectl.rest.call("DELETE", self.kubectl.discovery.find(kind).path(self.namespace))
+
+    def check(self) -> Waiting:
         expected = self.filled(self.situation.cause), self.situation.second_line
         while True:
             first, second = why.as_text(self.ask(), []).splitlines()[:2]
@@ -144,7 +155,7 @@ class Run:
         for command in "\0".join(words).split("\0&&\0"):
             output = io.TextIOWrapper(io.BytesIO())
             streams = {"stdin": io.TextIOWrapper(io.BytesIO(stdin.encode())), "stdout": output, "stderr": output}
-            with mock.patch.multiple(sys, **streams):
+            with mock.patch.multiple(sys, **streams), mock.patch.object(root, "CommandContext", self.context):
                 code = root.main([f"--kubeconfig={self.kubeconfig}", *command.split("\0")[1:]])
             output.seek(0)
             assert code == 0, f"{line}\n{output.read()}"

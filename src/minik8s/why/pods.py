@@ -3,6 +3,8 @@
 import re
 from typing import Any
 
+import msgspec
+
 from minik8s.why.claims import diagnose_claims_of
 from minik8s.why.cluster_objects import ClusterObjects, condition, controller_of, is_true, label
 from minik8s.why.conditions import condition_table
@@ -25,6 +27,10 @@ def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
     diagnosis = _diagnose(pod, objects)
     if diagnosis.is_problem and (outdated := _diagnose_revision(pod, diagnosis, objects)):
         diagnosis = outdated
+    if diagnosis.is_problem and not (diagnosis.fix or diagnosis.advice):
+        operator = controller_of(template_of(pod, objects).owner)
+        advice = f"Change the {operator['kind']} {operator['name']}, which controls it." if operator else ""
+        diagnosis = msgspec.structs.replace(diagnosis, advice=advice)
     return diagnosis.with_details(_containers(pod), condition_table(pod), last_events(pod, objects))
 
 

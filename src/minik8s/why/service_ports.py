@@ -22,7 +22,8 @@ def diagnose_ports(service: Document, pods: Sequence[Document], objects: Cluster
         if isinstance(target, str):
             diagnosis = None if serving else _diagnose_name(service, at, declared)
         elif serving:
-            diagnosis = _diagnose_others(service, target, serving, [pod for pod in pods if pod not in serving], objects)
+            others = [pod for pod in pods if not _has_port(pod, target, protocol)]
+            diagnosis = _diagnose_others(service, target, serving, others, objects)
         else:
             diagnosis = _diagnose_number(service, at, declared)
         if diagnosis:

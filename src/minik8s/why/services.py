@@ -35,7 +35,8 @@ def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
 def _diagnose_pods(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
     subject, spec = label(service), service["spec"]
     ready = [pod for pod in pods if is_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
-    others = [diagnose_pod(pod, objects) for pod in [pod for pod in pods if pod not in ready][:_SHOWN_MAX]]
+    waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_true(pod, "Ready")]
+    others = [diagnose_pod(pod, objects) for pod in waiting[:_SHOWN_MAX]]
     other = min(others, key=lambda diagnosis: not diagnosis.is_problem, default=None)
     if other and not ready:
         return (unknown(other.cause) if other.is_healthy else other).about(f"{subject} has no ready endpoints")

@@ -10,6 +10,7 @@ from minik8s.api.taints import tolerates
 from minik8s.why.cluster_objects import (
     ClusterObjects,
     condition,
+    controller_of,
     is_active,
     is_observed,
     is_true,
@@ -17,6 +18,7 @@ from minik8s.why.cluster_objects import (
     owned_by,
     typed,
 )
+from minik8s.why.conditions import condition_table
 from minik8s.why.diagnosis import Diagnosis, Section, healthy, kubectl, unknown
 from minik8s.why.event_log import events_of, last_events, last_seen, messages
 from minik8s.why.node_remedies import taint_text, toleration_for
@@ -26,6 +28,7 @@ from minik8s.why.previous_revision import replicasets_of
 from minik8s.why.refusals import Refusal, diagnose_refusal
 
 Document = dict[str, Any]
+_PODS_MAX = 20
 
 
 def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
@@ -35,7 +38,8 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
     rows = tuple(
         (pod["metadata"]["name"], (pod.get("status") or {}).get("phase") or "-", _is_ready(pod)) for pod in pods
     )
-    return diagnosis.with_details(Section("Pods", ("POD", "PHASE", "READY"), rows[:20]), last_events(workload, objects))
+    table = Section("Pods", ("POD", "PHASE", "READY"), rows[:_PODS_MAX])
+    return diagnosis.with_details(table, condition_table(workload), last_events(workload, objects))
 
 
 def _diagnose(workload: Document, objects: ClusterObjects) -> Diagnosis:
@@ -50,6 +54,8 @@ def _diagnose(workload: Document, objects: ClusterObjects) -> Diagnosis:
     wanted = _wanted(workload)
     if not wanted and kind == "DaemonSet":
         return _diagnose_nodes(workload, objects).about(f"{subject} has no pods")
+    if not wanted and (owner := controller_of(workload)):
+        return unknown(f"{subject} is scaled to 0", f"Ask for its {owner['kind']} {owner['name']}.")
     if not wanted:
         return Diagnosis(f"{subject} has no pods: it is scaled to 0", PodTemplate(workload).scale(1))
     current = _newest(workload, objects)
@@ -61,7 +67,7 @@ def _diagnose(workload: Document, objects: ClusterObjects) -> Diagnosis:
         return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
     ready = sum(is_active(pod) and is_true(pod, "Ready") for pod in _pods_of(current, objects))
     if {ready, _updated(workload), sum(map(is_active, _pods_of(workload, objects)))} != {wanted}:
-        return unknown(f"{subject} is not complete: {ready} of {wanted} pods are ready")
+        return _unfinished(f"{subject} is not complete: {ready} of {wanted} pods are ready", current, objects)
     checked = "the number and the revision of its pods", "their conditions and containers"
     return healthy(f"{subject} is complete: {ready} pods are ready", *checked)
 
@@ -78,8 +84,26 @@ def _diagnose_pods(workload: Document, current: Document, wanted: int, objects: 
     # A pod that has ended is only a problem until another one has taken its place.
     ended = [pod for pod in _pods_of(workload, objects) if not is_active(pod)] if missing > 0 or not active else []
     ended.sort(key=lambda pod: pod["metadata"].get("creationTimestamp") or "", reverse=True)
-    diagnoses = (diagnose_pod(pod, objects) for pod in (*active, *ended))
+    suspects = [*filter(_is_suspect, active), *(pod for pod in ended if pod["status"].get("phase") != "Succeeded")]
+    diagnoses = (diagnose_pod(pod, objects) for pod in suspects[:_PODS_MAX])
     return next((diagnosis for diagnosis in diagnoses if diagnosis.is_problem), refused)
+
+
+def _is_suspect(pod: Document) -> bool:
+    """Whether a pod is not ready, has restarted, or waits for a resize."""
+    status = pod.get("status") or {}
+    containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
+    has_restarted = any(container.get("restartCount") for container in containers)
+    return has_restarted or not is_true(pod, "Ready") or is_true(pod, "PodResizePending")
+
+
+def _unfinished(state: str, owner: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns the answer without a cause, with the details of a pod that is not ready."""
+    pod = next((pod for pod in _pods_of(owner, objects) if is_active(pod) and not is_true(pod, "Ready")), None)
+    if pod is None:
+        return unknown(state)
+    diagnosis = diagnose_pod(pod, objects)
+    return unknown(f"{state}; {diagnosis.cause}", diagnosis.advice).with_details(*diagnosis.details)
 
 
 def _diagnose_nodes(daemonset: Document, objects: ClusterObjects) -> Diagnosis:
@@ -127,7 +151,7 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
     active = list(filter(is_active, _pods_of(job, objects)))
     if active and all(is_true(pod, "Ready") for pod in active):
         return healthy(f"{subject} is running with {len(active)} pods", "its conditions", "those of its pods")
-    return unknown(f"{subject} has not completed")
+    return _unfinished(f"{subject} has not completed", job, objects)
 
 
 def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:
