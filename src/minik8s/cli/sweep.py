@@ -18,6 +18,7 @@ from minik8s.cluster.records.cluster import ClusterError
 
 _INTERRUPTED = 130  # as shells report a program that was interrupted
 _INCOMPLETE = 3  # 2 is for wrong flags
+_CLUSTERS, _CLUSTERS_MAX = 8, 16
 _EXISTING = click.Path(exists=True, path_type=Path)
 
 
@@ -103,10 +104,9 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
 @click.option(
     "--clusters",
     type=click.IntRange(1),
-    default=8,
-    show_default=True,
     help="Number of test clusters, each with its own PROGRAM, that run at the same time. Runs mostly wait, so this "
-    "can be several times the number of CPUs. If PROGRAM always listens on the same port, use 1, or --install.",
+    "can be several times the number of CPUs. If PROGRAM always listens on the same port, use 1, or --install.  "
+    f"[default: {_CLUSTERS}, and up to {_CLUSTERS_MAX} while the CPUs are idle]",
 )
 @click.option(
     "--recover",
@@ -206,7 +206,7 @@ def command(
     instances: int,
     only: Sequence[str],
     kinds: Sequence[str],
-    clusters: int,
+    clusters: int | None,
     recover_s: float,
     engine: str,
     extra_config: dict[str, str] | None,
@@ -276,13 +276,14 @@ def command(
             extra_config=extra_config or {},
         )
         scenario = sweep_project.with_programs(scenario, project, instances)
-        clusters = sweep_project.possible_clusters(scenario, clusters)
+        clusters_max = sweep_project.possible_clusters(scenario, clusters or _CLUSTERS_MAX)
         known = known_findings.file_for(scenario)
         if report:
             scenario = replace(scenario, on_unexpected=record_timeline)
         sweep = Sweep(
             scenario,
-            clusters,
+            min(clusters or _CLUSTERS, clusters_max),
+            clusters_max=clusters_max,
             recover_s=recover_s,
             has_changes=has_changes,
             only=[*map(parse, only)],

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from minik8s.sweep.disturbances.classes import cause
 from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance
 from minik8s.sweep.learning import REPORT_EVERY_S, UNDISTURBED_RUNS, Learned
+from minik8s.sweep.observation.cpu_times import IdleCpus
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.failures import error_lines
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
@@ -27,6 +28,7 @@ from minik8s.sweep.verdict.schedule import Attempt, RunSchedule, with_samples_fi
 from minik8s.sweep.verdict.trials import Trials, effect_key
 
 _RACES = "undisturbed runs with more time"
+_GROW_EVERY_S = 2.0
 
 
 @dataclass
@@ -43,6 +45,8 @@ class Disturbing:
     result: SweepResult
     report: Callable[[str], None]
     deadline_s: float = inf
+    clusters_max: int = 0
+    """While the CPUs are idle, more clusters start, up to this number."""
 
     def __post_init__(self) -> None:
         baseline, runs, _ = self.learned
@@ -62,13 +66,17 @@ class Disturbing:
         if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
             schedule.add(Attempt(None) for _ in range(UNDISTURBED_RUNS))
         tasks: dict[Future[RunOutcome], Attempt] = {}
-        report_s = monotonic()
+        cpus, report_s, grow_s = IdleCpus(), monotonic(), monotonic() + _GROW_EVERY_S
         while schedule.left and (now_s := monotonic()) < self.deadline_s:
+            if now_s >= grow_s:
+                grow_s = now_s + _GROW_EVERY_S
+                for _ in range(schedule.grow(cpus.share(), self.clusters_max)):
+                    self.pool.grow()
             tasks |= {self.pool.submit(self._task(each)): each for each in schedule.start(now_s)}
             if now_s >= report_s:
                 report_s = now_s + REPORT_EVERY_S
                 self._report_progress(now_s)
-            for task in wait(tasks, min(report_s, self.deadline_s) - now_s, FIRST_COMPLETED).done:
+            for task in wait(tasks, min(report_s, grow_s, self.deadline_s) - now_s, FIRST_COMPLETED).done:
                 attempt = tasks.pop(task)
                 schedule.end(attempt, monotonic())
                 self._add(attempt, task)

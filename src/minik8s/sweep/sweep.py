@@ -57,6 +57,8 @@ class Sweep:
     shard: Shard = field(default_factory=Shard)
     secrets: SecretValues = field(default_factory=SecretValues)
     """Pass each text about the result through this before you show it."""
+    clusters_max: int = 0
+    """While the CPUs are idle, more clusters start, up to this number."""
     runs_file: Path | None = None
     """Where the undisturbed runs are kept for a later sweep with `only`."""
     result: SweepResult = field(default_factory=SweepResult, init=False)
@@ -100,7 +102,16 @@ class Sweep:
         planned = self._planned(pool, learned)
         result.planned, deadline_s = len(planned), self._begun_s + self.budget_s
         disturbing = Disturbing(
-            pool, self.clusters, self.timeouts, self.recover_s, learned, planned, result, self._report, deadline_s
+            pool,
+            self.clusters,
+            self.timeouts,
+            self.recover_s,
+            learned,
+            planned,
+            result,
+            self._report,
+            deadline_s,
+            self.clusters_max,
         )
         with self._result_kept():
             disturbing.try_all()

@@ -85,3 +85,12 @@ def test_cancelled_runs_are_not_repeated() -> None:
     threading.Thread(target=pool.work, daemon=True).start()
     assert str(run.exception()) == "cluster 1 is gone"
     pool.end(1)
+
+
+def test_a_pool_that_has_grown_runs_more_tasks_at_the_same_time() -> None:
+    both = threading.Barrier(2, timeout=60)
+    with pool_of(Clusters()) as pool:
+        runs = [pool.submit(lambda cluster: both.wait()) for _ in range(2)]
+        pool.grow()
+        assert {run.result() for run in runs} == {0, 1}
+    assert not any(thread.is_alive() for thread in pool.threads)

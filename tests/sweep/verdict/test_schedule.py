@@ -39,3 +39,10 @@ def test_a_slow_kind_at_the_end_of_the_plan_counts_from_the_start() -> None:
         (attempt,) = runs.start(begun_s)
         runs.end(attempt, ended_s)
     assert runs.left_s(14) == 2 * 2 + 2 * 12
+
+
+def test_more_clusters_start_only_while_the_cpus_are_idle_and_runs_wait() -> None:
+    runs = schedule(8, 80, 0)
+    assert [runs.grow(idle_share, 16) for idle_share in (0.1, 0.5, 0.5, 0.5)] == [0, 4, 4, 0]
+    assert len([*runs.start(0)]) == 16
+    assert (schedule(8, 1, 0).grow(0.9, 16), schedule(8, 80, 0).grow(0.9, 0)) == (1, 0)

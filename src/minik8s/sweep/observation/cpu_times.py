@@ -58,6 +58,25 @@ class RunningTime:
         return max(total_s - max(waits, default=0.0), total_s * _PASSED_MIN)
 
 
+class IdleCpus:
+    """Measures which share of the time the CPUs that this process may use are idle."""
+
+    def __init__(self) -> None:
+        self._names = {f"cpu{number}".encode() for number in os.sched_getaffinity(0)}
+        self._before = self._ticks()
+
+    def share(self) -> float:
+        """Return the share since the last call."""
+        (idle_before, total_before), (idle, total) = self._before, self._ticks()
+        self._before = idle, total
+        return (idle - idle_before) / max(total - total_before, 1)
+
+    def _ticks(self) -> tuple[int, int]:
+        lines = (line.split() for line in _read("/proc/stat").splitlines())
+        ticks = [[*map(int, words[1:9])] for words in lines if len(words) > 8 and words[0] in self._names]
+        return sum(each[3] for each in ticks), sum(map(sum, ticks))
+
+
 def _threads(process: int) -> Iterator[str]:
     """Yield the directory of each thread."""
     with suppress(OSError):

@@ -5,7 +5,6 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
-from itertools import count
 from typing import TypeVar
 
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
@@ -44,21 +43,26 @@ class ClusterPool:
 
     def __init__(self, make: Callable[[], SweepCluster], cancelled: threading.Event) -> None:
         self._make, self._cancelled = make, cancelled
-        self._numbers = count()
-        self._tasks: queue.PriorityQueue[tuple[int, int, _Entry | None]] = queue.PriorityQueue()
+        self._tasks: queue.SimpleQueue[_Entry | None] = queue.SimpleQueue()
+        self.threads: list[threading.Thread] = []
         self._failures: list[Exception] = []  # of the last tasks, if none has succeeded since
 
-    def submit(self, task: "Callable[[SweepCluster], T]", *, is_urgent: bool = False) -> "Future[T]":
-        """Run a task with the next cluster that is free. Urgent tasks come first."""
+    def submit(self, task: "Callable[[SweepCluster], T]") -> "Future[T]":
+        """Run a task with the next cluster that is free."""
         future: Future[T] = Future()
-        self._put(0 if is_urgent else 1, (future, task))  # type: ignore[arg-type]
+        self._tasks.put((future, task))  # type: ignore[arg-type]
         return future
+
+    def grow(self) -> None:
+        """Add a thread, which starts its cluster with its first task."""
+        self.threads.append(threading.Thread(target=self.work, name=f"minik8s-sweep-{len(self.threads)}"))
+        self.threads[-1].start()
 
     def work(self) -> None:
         """Run tasks until the queue ends, all in the same cluster as long as none fails."""
         cluster = _ReplaceableCluster(self._make)
         try:
-            while entry := self._tasks.get()[2]:
+            while entry := self._tasks.get():
                 if entry[0].set_running_or_notify_cancel():
                     self._execute(*entry, cluster)
         finally:
@@ -91,29 +95,23 @@ class ClusterPool:
 
     def end(self, threads: int) -> None:
         """Let the threads end after the tasks that they have begun."""
-        waiting = []
-        while not self._tasks.empty():
-            waiting.append(self._tasks.get()[2])
-        for entry in filter(None, waiting):
-            entry[0].cancel()
+        with suppress(queue.Empty):
+            while entry := self._tasks.get_nowait():
+                entry[0].cancel()
         for _ in range(threads):
-            self._put(2, None)
-
-    def _put(self, priority: int, entry: _Entry | None) -> None:
-        self._tasks.put((priority, next(self._numbers), entry))
+            self._tasks.put(None)
 
 
 @contextmanager
 def cluster_pool(make: Callable[[], SweepCluster], size: int, cancelled: threading.Event) -> Iterator[ClusterPool]:
     """Yield a pool of `size` clusters. At the end, set `cancelled`, and wait until all of them are deleted."""
     pool = ClusterPool(make, cancelled)
-    threads = [threading.Thread(target=pool.work, name=f"minik8s-sweep-{number}") for number in range(size)]
-    for thread in threads:
-        thread.start()
     try:
+        for _ in range(size):
+            pool.grow()
         yield pool
     finally:
         cancelled.set()
-        pool.end(size)
-        for thread in threads:
+        pool.end(len(pool.threads))
+        for thread in pool.threads:
             thread.join()

@@ -14,6 +14,8 @@ from typing import NamedTuple
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.verdict.trials import Trial
 
+_IDLE_MIN = 0.15
+
 
 class Shard(NamedTuple):
     """One of several parts of a sweep, which run on different machines."""
@@ -61,6 +63,13 @@ class RunSchedule:
         """Let runs wait for a cluster."""
         for each in attempts:
             (self._repetitions if each.is_repetition else self._first_runs).append(each)
+
+    def grow(self, idle_share: float, clusters_max: int) -> int:
+        """Use more clusters if runs wait for one although the CPUs are idle. Returns how many more."""
+        wanted = int(self._clusters * idle_share) if idle_share > _IDLE_MIN else 0
+        more = max(0, min(wanted, clusters_max - self._clusters, len(self._first_runs) + len(self._repetitions)))
+        self._clusters += more
+        return more
 
     def start(self, now_s: float) -> Iterator[Attempt]:
         """Yield the runs that begin now."""
