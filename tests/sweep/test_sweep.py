@@ -139,9 +139,16 @@ def test_a_program_that_waits_for_its_simulated_pods_is_not_green() -> None:
     assert swept(lambda *_: run, exemptions=Exemptions(accepted={name: "tested elsewhere"})).is_complete
 
 
-def test_a_resource_that_does_not_become_ready_is_not_green() -> None:
-    result = swept(lambda *_: outcome("", conditions=[{"type": "Ready", "status": "False", "message": "no quorum"}]))
-    assert "Website web does not become ready: Ready=False (no quorum)" in result.not_tried[0].reason
+@pytest.mark.parametrize(
+    ("condition", "text"),
+    [
+        ({"type": "Ready", "status": "False", "message": "no quorum"}, "Ready=False (no quorum)"),
+        ({"type": "Progressing", "status": "True"}, "Progressing=True"),
+    ],
+)
+def test_a_resource_that_does_not_become_ready_is_not_green(condition: dict[str, str], text: str) -> None:
+    result = swept(lambda *_: outcome("", conditions=[condition]))
+    assert f"Website web does not become ready: {text}" in result.not_tried[0].reason
 
 
 @pytest.mark.parametrize("requests", [[CREATE], []], ids=["missed", "never made"])
@@ -290,6 +297,12 @@ def test_single_undisturbed_runs_may_fail() -> None:
     assert swept(failing_at_first(2)).findings
     with pytest.raises(SweepError, match="fail repeatedly without a disturbance: TimeoutError: the store is busy"):
         swept(failing_at_first(3))
+
+
+def test_a_fixed_port_is_no_finding() -> None:
+    run = replace(outcome(), exit_codes=[1], log=["listen tcp :9443: bind: address already in use"])
+    with pytest.raises(SweepError, match=r"(?s)--clusters 1.*:9443"):
+        swept(lambda *_: run)
 
 
 def test_a_missing_program_is_an_error_before_any_cluster_starts() -> None:

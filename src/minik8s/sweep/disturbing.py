@@ -15,7 +15,7 @@ from minik8s.sweep.learning import REPORT_EVERY_S, UNDISTURBED_RUNS, Learned
 from minik8s.sweep.observation.cpu_times import IdleCpus
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.failures import error_lines
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.text import progress
 from minik8s.sweep.runs.cluster_pool import ClusterPool
 from minik8s.sweep.runs.goals import UsualObjects
@@ -49,12 +49,11 @@ class Disturbing:
     """While the CPUs are idle, more clusters start, up to this number."""
 
     def __post_init__(self) -> None:
-        baseline, runs, _ = self.learned
-        self._trials = Trials(baseline, runs, self.planned)
-        self._complete = Baseline(runs, baseline.exemptions, is_complete=True)
+        self._trials = Trials(self.learned.baseline, self.learned.runs, self.planned)
+        self._complete = self.learned.complete
         self._patient_runs: list[RunOutcome] = []
         self._race_error = ""
-        run_s = self.learned.usual_run.lasted_s / 2  # Disturbed runs end as soon as their objects are as expected.
+        run_s = self.result.usual_run.lasted_s / 2  # Disturbed runs end as soon as their objects are as expected.
         self._schedule = RunSchedule(self.clusters, run_s, self.recover_s, has_budget=self.deadline_s < inf)
 
     def try_all(self) -> None:
@@ -62,7 +61,8 @@ class Disturbing:
         schedule = self._schedule
         has_budget = self.deadline_s < inf
         schedule.add(map(Attempt, self.planned if has_budget else with_samples_first(self.planned, self.clusters)))
-        effects = filter(None, (main_effect(self._complete, run) for run in self.learned.runs))
+        runs = self.learned.runs if self.learned.unusual else []
+        effects = filter(None, (main_effect(self._complete, run) for run in runs))
         if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
             schedule.add(Attempt(None) for _ in range(UNDISTURBED_RUNS))
         tasks: dict[Future[RunOutcome], Attempt] = {}
@@ -85,7 +85,7 @@ class Disturbing:
 
     def conclude(self) -> None:
         """Write the findings into the result, also if `try_all` has ended early."""
-        result, trials, usual_run = self.result, self._trials, self.learned.usual_run
+        result, trials, usual_run = self.result, self._trials, self.result.usual_run
         exemptions = self.learned.baseline.exemptions
         findings = []
         for trial, alike, by_chance in trials.causes:

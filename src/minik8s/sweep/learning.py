@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.objects import usual
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.problems import UNFINISHED
@@ -37,6 +37,15 @@ class Learned(NamedTuple):
     baseline: Baseline
     runs: list[RunOutcome]
     problems: list[Finding]
+    complete: Baseline
+    """Expects all objects that any of the runs has created."""
+    unusual: Sequence[list[Difference]] = ()
+    """The differences of each run that has not reached this complete result."""
+
+    @property
+    def is_regular(self) -> bool:
+        """Whether all runs have ended in the same way, so that a later sweep may recall them."""
+        return not (self.unusual or self.baseline.endless_changes)
 
     @property
     def usual_run(self) -> RunOutcome:
@@ -63,10 +72,10 @@ class Learning:
         if self._has_recovered(learned):
             self.report("the program needs more time, so the undisturbed runs are repeated")
             learned = self._judge(self._run(UNDISTURBED_RUNS))
-        if self._unusual(learned.runs) and not learned.problems:  # More runs tell how often this happens.
+        if learned.unusual and not learned.problems:  # More runs tell how often this happens.
             learned = self._judge(learned.runs + self._run(UNDISTURBED_RUNS))
         self.report(f"{len(learned.runs)} undisturbed runs, each with {usual_writes(learned.runs)} of the program")
-        for effects, count in Counter([] if learned.problems else self._unusual(learned.runs)).items():
+        for effects, count in Counter([] if learned.problems else map(effect, learned.unusual)).items():
             self.report(f"{count} of them ended differently: {effects}")
         return learned
 
@@ -85,11 +94,7 @@ class Learning:
             return None
         self.report(f"an undisturbed run ends as the {len(kept)} of the last sweep")
         baseline.renew(run)
-        return Learned(baseline, [run] * len(kept), problems)
-
-    def is_regular(self, learned: Learned) -> bool:
-        """Whether all runs have ended in the same way, so that a later sweep may recall them."""
-        return not (self._unusual(learned.runs) or learned.baseline.endless_changes)
+        return Learned(baseline, [run] * len(kept), problems, baseline)
 
     def _has_recovered(self, learned: Learned) -> bool:
         """Whether a problem goes away in a run that waits for that. Later runs then wait, too."""
@@ -109,11 +114,9 @@ class Learning:
     def _judge(self, runs: list[RunOutcome]) -> Learned:
         _check(runs, has_programs=self.has_programs)
         baseline = Baseline(runs, self.exemptions)
-        return Learned(baseline, runs, usual_problems(baseline, runs))
-
-    def _unusual(self, runs: Sequence[RunOutcome]) -> list[str]:
         complete = Baseline(runs, self.exemptions, is_complete=True)
-        return [effect(each) for each in map(complete.differences, runs) if self.exemptions.is_failure(each)]
+        unusual = [*filter(self.exemptions.is_failure, map(complete.differences, runs))]
+        return Learned(baseline, runs, usual_problems(baseline, runs), complete, unusual)
 
     def _run(self, count: int) -> list[RunOutcome]:
         run = partial(SweepCluster.run, timeouts=self.timeouts, goal=self._goal)
@@ -143,6 +146,12 @@ def usual_writes(runs: Sequence[RunOutcome]) -> str:
 
 def _check(runs: Sequence[RunOutcome], *, has_programs: bool) -> None:
     """Raise SweepError if most undisturbed runs show that the scenario does not work."""
+    in_use = [[line for line in run.log if "address already in use" in line.lower()] for run in runs if run.exit_codes]
+    if sum(map(bool, in_use)) > 1:
+        raise SweepError(
+            "the program ends because its port is in use, probably by the program of another cluster. Give it `{port}` "
+            f"for a free one, or use --install or --clusters 1. It printed:\n{max(in_use)[-1]}"
+        )
     for run in runs:
         if run.failure and usual([[bool(each.failure)] for each in runs]) == [True]:
             errors = "\n".join(["", "The program printed:", *run.error_log[:5]]) if run.error_log else ""

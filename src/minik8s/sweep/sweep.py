@@ -153,13 +153,14 @@ class Sweep:
             return learned
         learned = learning.learn()
         if self.runs_file:
-            kept_runs.save(self.runs_file, learned.runs if learning.is_regular(learned) else [], self.secrets)
+            kept_runs.save(self.runs_file, learned.runs if learned.is_regular else [], self.secrets)
         return learned
 
     def _add_undisturbed(self, learned: Learned) -> None:
         """Add to the result how the undisturbed runs end, and what is wrong in them."""
         result = self.result
-        result.usual_run, result.undisturbed = learned.usual_run, description(learned.usual_run)
+        result.usual_run = learned.usual_run
+        result.undisturbed = description(result.usual_run)
         for found in learned.problems:
             (problem,) = found.differences
             if found.id in self.exemptions.accepted:

@@ -29,6 +29,16 @@ def test_other_requests_are_not(attempts: list[tuple[float, int]]) -> None:
     assert after(*attempts) == []
 
 
+def test_an_error_that_began_long_before_the_last_change_goes_on_during_its_long_pause() -> None:
+    failures = RepeatedFailures()
+    for now_s in (1, 2, 4, 8):
+        failures.add(now_s, [], ["ERROR no label"], has_changed=True)
+    failures.add(11, [], [], has_changed=False)
+    assert failures.errors
+    failures.add(17, [], [], has_changed=False)
+    assert not failures.errors
+
+
 def test_an_error_goes_on_although_its_times_and_ids_differ() -> None:
     failures = RepeatedFailures()
     lines = [f'{{"level":"error","ts":{n},"reconcileID":"{n}f3a-b{n}c","error":"no label"}}' for n in (1, 2)]

@@ -96,7 +96,7 @@ def test_a_program_that_always_fails_is_not_waited_for() -> None:
 @pytest.mark.parametrize("running_share", [1.0, 0.1])
 def test_a_loop_is_recognized_within_seconds_also_on_a_busy_machine(running_share: float) -> None:
     loop = settle(lambda now_s: change(now_s, count=round(now_s * 10)), running_share=running_share)
-    assert loop == (WaitDecision.ENDLESS, 12)
+    assert loop == (WaitDecision.ENDLESS, 11)
 
 
 def test_a_rollout_is_no_loop() -> None:

@@ -13,11 +13,12 @@ _ERROR_LEVEL = re.compile(
 """As the loggers of Go, Python, Java and Rust mark an error."""
 _ERROR_WORD = re.compile(r"error|fail|exception|cannot|unable|panic", re.IGNORECASE)
 _STACK_FRAME = re.compile(r"\s|Traceback |[\w./-]+\.[\w(*).\[\]]+(\(.*\))?$")
-_VARIABLE = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
+_VARIABLE = re.compile(r"[0-9a-f-]{36}|\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
+_CONFLICT = "the object has been modified"
 _USUAL_CODES = (0, 404, 409, 410, 429)
 """Working programs get these all the time: they ask whether an object exists, or create it in any case."""
 _RECENT = 3 / 4
-"""A program that doubles its pauses has made its last attempt in the second half of the time."""
+"""A failure goes on if it has occurred in this last part of the time since the last change."""
 
 
 def is_refused(request: LoggedRequest) -> bool:
@@ -42,16 +43,21 @@ def _pattern(line: str) -> str:
 
 
 class _Repeated(Generic[T]):
-    """Counts the occurrences of equal failures, and keeps the last one with its time."""
+    """The last one of equal failures, with the times of the first and the last."""
 
     def __init__(self) -> None:
-        self.last: dict[Hashable, tuple[int, float, T]] = {}
+        self.last: dict[Hashable, tuple[float, float, T]] = {}
 
     def add(self, key: Hashable, failure: T, now_s: float) -> None:
-        self.last[key] = (self.last[key][0] + 1 if key in self.last else 1, now_s, failure)
+        self.last[key] = (self.last[key][0] if key in self.last else now_s, now_s, failure)
 
-    def since(self, since_s: float) -> list[T]:
-        return [failure for count, at_s, failure in self.last.values() if count > 1 and at_s > since_s]
+    def going_on(self, recent_s: float, now_s: float) -> list[T]:
+        """A program that doubles its pauses may be silent for as long as it has failed."""
+        return [
+            failure
+            for first_s, last_s, failure in self.last.values()
+            if first_s < last_s and (last_s > recent_s or now_s - last_s < last_s - first_s)
+        ]
 
 
 class RepeatedFailures:
@@ -72,18 +78,19 @@ class RepeatedFailures:
                 self._requests.add(key, request, now_s)
             elif request.code < 400:
                 self._requests.last.pop(key, None)
-        for line in filter(_ERROR_LEVEL.search, log):
-            self._errors.add(_pattern(line), line, now_s)
+        for line in log:
+            if _ERROR_LEVEL.search(line) and _CONFLICT not in line:
+                self._errors.add(_pattern(line), line, now_s)
 
     @property
     def requests(self) -> list[LoggedRequest]:
         """The last attempt of each request that is still refused."""
-        return self._requests.since(self._recent_s)
+        return self._requests.going_on(self._recent_s, self._now_s)
 
     @property
     def errors(self) -> list[str]:
         """The last line of each error that is still logged."""
-        return self._errors.since(self._recent_s)
+        return self._errors.going_on(self._recent_s, self._now_s)
 
     @property
     def _recent_s(self) -> float:

@@ -13,6 +13,7 @@ from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
 UNFINISHED = ("waiting", "unready")
 """The kinds of problems that may be due to the test cluster. They limit a sweep, and are no findings."""
 _READY_CONDITIONS = ("Ready", "Available")
+_UNREADY_CONDITIONS = ("Progressing", "Reconciling", "Degraded", "Stalled", "Failed")
 _READY_PHASE = re.compile(r"ready|running|available|active|healthy|succe\w+|completed?|bound", re.IGNORECASE)
 _UNREADY_PHASE = re.compile(r"pending|waiting|creating|initiali[sz]ing|provisioning|failed|error", re.IGNORECASE)
 _NO_ANSWER = re.compile(
@@ -25,9 +26,10 @@ _NO_ANSWER = re.compile(
 def problems(run: RunOutcome, names: Names) -> list[Difference]:
     """Return the problems of a whole run."""
     found = [each for phase in range(len(run.phases)) for each in step_problems(run.step_end(phase), names)]
-    if run.exit_codes and not run.ended:  # A script that succeeds at last may have waited for something.
-        return [Difference("crashed", path="once" if len(run.exit_codes) == 1 else "", actual=str(run.exit_codes[-1]))]
-    return found
+    if not run.exit_codes or run.ended:  # A script that succeeds at last may have waited for something.
+        return found
+    crash = Difference("crashed", path="once" if len(run.exit_codes) == 1 else "", actual=str(run.exit_codes[-1]))
+    return [crash, *found] if crash.path else [crash]
 
 
 def step_problems(end: StepEnd, names: Names) -> list[Difference]:
@@ -88,6 +90,8 @@ def is_ready(document: Document) -> bool | None:
     """Whether the status of an object says that it works. None if it says nothing about that in a usual way."""
     if states := [each.get("status") for each in _conditions(document) if each["type"] in _READY_CONDITIONS]:
         return all(state == "True" for state in states)
+    if any(each["type"] in _UNREADY_CONDITIONS and each.get("status") == "True" for each in _conditions(document)):
+        return False
     phase = _phase(document)
     return True if _READY_PHASE.fullmatch(phase) else False if _UNREADY_PHASE.fullmatch(phase) else None
 

@@ -144,6 +144,8 @@ class Run:
         outcome = self._outcome
         self._environment.user_requests.new()
         for phase, step in enumerate(steps):
+            if phase == len(outcome.steps):  # What has failed before the deletion is judged already.
+                self._failures = RepeatedFailures()
             self._run_step(step)
             compare = (lambda: goal.compare(self._step_end())) if goal else None
             decision = self._wait(compare)

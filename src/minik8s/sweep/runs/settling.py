@@ -4,6 +4,7 @@ There are two times. Running time leaves out that in which the cluster waits for
 time. Real time counts for long waits, which are for the pauses between the retries of a program.
 """
 
+from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from enum import Enum, auto
 
@@ -23,8 +24,8 @@ _BUSY_S = 120.0
 _COMPARE_EVERY_S = 2.0
 """Programs can also reach a goal by no longer failing, which changes no object."""
 _LOOP_CHANGES = 25
-_LOOP_SEARCH_AFTER_S = 2.0
-"""Most steps end earlier, and are spared the decoding of each change."""
+_USUAL_CHANGES = 8
+"""The first changes of an object always count as progress, so that most changes need not be decoded."""
 
 
 class RunTimeouts(msgspec.Struct, frozen=True):
@@ -127,6 +128,7 @@ class Settling:
         self._waited_s = self._quiet_s = 0.0  # running times
         self._compare_at_s = delay_s + timeouts.match_s  # of `_quiet_s`
         self._changes: list[StoreChange] = []
+        self._counts = Counter[str]()  # of the changes of each object
         self._states: set[Hashable] = set()
         self._repeated = 0  # how many of the last changes have led to known states
         self.last_changes: list[StoreChange] = []
@@ -166,11 +168,13 @@ class Settling:
 
     def _is_looping(self, sample: Sample) -> bool:
         """Whether objects have changed many times, and for long, without any reaching a new state."""
-        if sample.is_disturbed or sample.now_s - self._begun_s < _LOOP_SEARCH_AFTER_S:
+        if sample.is_disturbed:
             self._repeated, self._progress_s = 0, sample.now_s
             return False
-        for state in map(state_of, sample.changes):
+        for change in sample.changes:
             self._repeated += 1
+            self._counts[change.key] += 1
+            state = state_of(change) if self._counts[change.key] > _USUAL_CHANGES else change
             if state not in self._states:
                 self._states.add(state)
                 self._repeated, self._progress_s = 0, sample.now_s
