@@ -47,7 +47,7 @@ def at_cause(timeline: Timeline, different: ObjectId) -> Timeline:
 
     The idle time at its end, in which the sweep has waited for the program to recover, is cut off.
     """
-    faults = [each.at_ms for each in timeline.requests if each.fault]
+    faults = [_visible_ms(timeline, number) for number, each in enumerate(timeline.requests) if each.fault]
     faults += [each.at_ms for each in timeline.marks if each.type == "fault"]
     kind, namespace, name = different
     alike = [each for each in timeline.objects if (each.kind, each.namespace) == (kind, namespace)]

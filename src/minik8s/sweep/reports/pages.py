@@ -52,11 +52,12 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
     for number, found in enumerate(result.findings, 1):
         if found.outcome.timeline:
             timeline = at_cause(_decoded(found.outcome), main_difference(found.differences).object)
-            first, *rest = text(found, number, command).split("\n")
+            lines = text(found, number, command).split("\n")
+            place = next((index for index, line in enumerate(lines) if line.startswith("   Differences")), len(lines))
             compared = _beside(found, usual_run, usual_file.name) if usual_run.timeline else []
             log = ["   The last lines that the program printed:", *(f"     {line}" for line in found.outcome.log)]
             path = file if number == 1 else file.with_stem(f"{file.stem}-{number}")
-            write(path, timeline, [first, *rest, *compared, *(log if found.outcome.log else [])])
+            write(path, timeline, [*lines[:place], *compared, *lines[place:], *(log if found.outcome.log else [])])
     if written and usual_run.timeline and any(each.disturbance for each in result.findings):
         write(usual_file, _decoded(usual_run), [])
     return written
