@@ -118,6 +118,14 @@ def test_what_is_wrong_without_a_comparison_is_a_finding(run: RunOutcome, effect
     assert not any(pool.runs)
 
 
+def test_runs_that_go_wrong_in_different_ways_are_not_green() -> None:
+    pool: InstantPool = InstantPool(
+        lambda *_: replace(outcome("Pending"), errors={0: ["ERROR"] * (len(pool.runs) % 2)})
+    )
+    result = swept(pool)
+    assert result.findings or not result.is_complete
+
+
 def test_a_program_that_only_needs_more_time_has_no_finding() -> None:
     result = swept(lambda _, timeouts: outcome() if timeouts.recover_s == 90 or timeouts.is_brief else stuck())
     assert (result.findings, result.disturbances, result.is_complete) == ([], PLANNED, True)

@@ -19,8 +19,11 @@ _LISTED_MAX = 3
 def usual_problems(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Finding]:
     """Return what is wrong in most of the undisturbed runs, including accepted problems."""
     of_runs = [{each.id: each for each in _problems(baseline, run)} for run in runs]
+    names = usual(of_runs)
+    if not names and usual([[bool(each)] for each in of_runs]) == [True]:  # One cause can show in several ways.
+        names = [Counter(name for each in of_runs for name in each).most_common(1)[0][0]]
     findings = []
-    for name in usual(of_runs):
+    for name in names:
         seen = [(found[name], run) for found, run in zip(of_runs, runs, strict=True) if name in found]
         problem, run = seen[-1]
         requests = last_requests(run)
