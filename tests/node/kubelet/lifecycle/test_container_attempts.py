@@ -1,9 +1,12 @@
 """What a pod's worker remembers of containers that failed, were started again, or make way for others."""
 
+import pytest
+
 from minik8s.node.kubelet.lifecycle.container_attempts import ContainerAttempts
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.lifecycle.plan import KillContainer, Plan, RunSandbox, Stage, StartContainer
+from minik8s.node.kubelet.lifecycle.plan import KillContainer, Plan, PodFacts, RunSandbox, Stage, StartContainer
+from minik8s.node.kubelet.lifecycle.pod_actions import retry_at_s
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import ended
 
@@ -42,3 +45,24 @@ def test_a_failure_is_known_until_the_next_success():
         found.succeed(name)
         assert not found.failures
     assert [*found.crash_loops] == ["c"]  # A container that starts may crash all the same.
+
+
+def test_a_missing_secret_does_not_lengthen_the_delay():
+    found = attempts()
+    for _ in range(3):
+        found.fail(StartContainer("c", 0), LaunchError("CreateContainerConfigError", 'secret "s" not found'))
+    assert retry_at_s("c", None, PodFacts(100.0, crash_loops=found.crash_loops, failures=found.failures)) == 110
+
+
+@pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (30, [0, 0, 0, 0, 40])])
+def test_containers_that_fail_their_liveness_probe_wait_as_upstream(runs_s, delays_s):
+    clock = HandClock(100.0)
+    found = ContainerAttempts(CrashLoopPolicy(), clock)
+    for attempt, delay_s in enumerate(delays_s):
+        clock.at_s += runs_s
+        old = ended(attempt=attempt, at_s=clock.at_s)
+        found.kill([KillContainer(old.id, "c", "", successor="always")])
+        clock.at_s += delay_s
+        facts = PodFacts(clock.at_s, crash_loops=found.crash_loops, replaced=found.replaced)
+        assert retry_at_s("c", old, facts) == clock.at_s
+        found.start(StartContainer("c", attempt + 1, old))

@@ -46,8 +46,11 @@ class ContainerAttempts:
         return any(replaced and replaced.id in awaited for replaced in starts)
 
     def start(self, action: StartContainer) -> None:
-        """Records that a container is started; if it was a restart, the next one waits longer."""
-        if action.replaces:
+        """Records that a container is started; if it was a restart, the next one waits longer.
+
+        As upstream, the replacement of the first attempt does not count.
+        """
+        if action.replaces and (action.replaces.attempt or action.replaces.id not in self.replaced):
             self._restart(action.name, action.replaces.finished_at_s)
 
     def remove(self, container_id: str, view: PodView) -> None:
@@ -71,6 +74,8 @@ class ContainerAttempts:
         """Records that a container, or the sandbox, could not be started. It is tried again after a delay."""
         name, now_s = action.name if isinstance(action, StartContainer) else _SANDBOX, self._clock.now_s()
         self.failures[name] = StartFailure(error.reason, error.message, now_s)
+        if error.reason == "CreateContainerConfigError":
+            return  # As upstream, the delay does not grow while a container waits for a ConfigMap or Secret.
         if not isinstance(action, StartContainer) or not action.replaces:
             self._restart(name, now_s)
 

@@ -4,6 +4,8 @@ As upstream, the first restart is immediate, and the next ones wait 10 s, 20 s, 
 delay is reset when a container has run for twice the longest delay.
 """
 
+import math
+
 import msgspec
 
 
@@ -15,18 +17,26 @@ class CrashLoopPolicy(msgspec.Struct, frozen=True):
 
 
 class CrashLoop(msgspec.Struct, frozen=True):
-    """The back-off state of one container: its next delay, and its last restart."""
+    """The back-off state of one container: its next delay, its last restart, and the end before that restart."""
 
     delay_s: float
     restarted_at_s: float
+    ended_at_s: float = math.inf
 
     def _is_over(self, at_s: float, policy: CrashLoopPolicy) -> bool:
         return at_s - self.restarted_at_s > 2 * policy.max_s
 
 
-def eligible_at_s(loop: CrashLoop | None, ended_at_s: float, policy: CrashLoopPolicy) -> float:
-    """Returns when a container that ended at `ended_at_s` may be restarted."""
+def eligible_at_s(
+    loop: CrashLoop | None, ended_at_s: float, policy: CrashLoopPolicy, *, is_replaced: bool = False
+) -> float:
+    """Returns when a container that ended at `ended_at_s` may be restarted.
+
+    `is_replaced`: the kubelet stopped it. As upstream, it does not wait if the delay has passed since the end before.
+    """
     if loop is None or loop._is_over(ended_at_s, policy):
+        return ended_at_s
+    if is_replaced and ended_at_s - loop.ended_at_s >= loop.delay_s:
         return ended_at_s
     return ended_at_s + loop.delay_s
 
@@ -34,5 +44,5 @@ def eligible_at_s(loop: CrashLoop | None, ended_at_s: float, policy: CrashLoopPo
 def after_restart(loop: CrashLoop | None, ended_at_s: float, now_s: float, policy: CrashLoopPolicy) -> CrashLoop:
     """Returns the back-off state after a container was restarted."""
     if loop is None or loop._is_over(ended_at_s, policy):
-        return CrashLoop(policy.first_s, now_s)
-    return CrashLoop(min(loop.delay_s * 2, policy.max_s), now_s)
+        return CrashLoop(policy.first_s, now_s, ended_at_s)
+    return CrashLoop(min(loop.delay_s * 2, policy.max_s), now_s, ended_at_s)

@@ -127,9 +127,10 @@ def init_failure(pod: Pod, view: PodView) -> ContainerView | None:
 
 def retry_at_s(name: str, ended: ContainerView | None, facts: PodFacts) -> float:
     """Returns the earliest time to start or restart the container `name`."""
-    at_s = eligible_at_s(facts.crash_loops.get(name), ended.finished_at_s, facts.policy) if ended else 0.0
+    loop, at_s = facts.crash_loops.get(name), 0.0
+    if ended:
+        at_s = eligible_at_s(loop, ended.finished_at_s, facts.policy, is_replaced=ended.id in facts.replaced)
     if failure := facts.failures.get(name):
-        loop = facts.crash_loops.get(name)
         at_s = max(at_s, failure.at_s + (loop.delay_s if loop else facts.policy.first_s))
     return at_s
 
