@@ -10,7 +10,7 @@ import yaml
 from minik8s.cluster.plan import components, servers
 from minik8s.cluster.plan.tasks import COMMANDS, command_of
 from minik8s.cluster.records.certificates import Certificates
-from minik8s.cluster.records.cluster import ExternalStore
+from minik8s.cluster.records.cluster import ClusterError, ExternalStore
 from minik8s.cluster.records.requested_settings import reserve_replica, resolve_settings
 from minik8s.control.apiserver.audit import policy
 from minik8s.control.apiserver.request.authorization import Attributes
@@ -40,6 +40,16 @@ def test_a_component_s_flags_can_be_given_and_stay(tmp_path: Path) -> None:
     assert plan["metrics"][-1] == "--metric-resolution=1s"
     assert plan["kubelet-node-1"][-1] == "--log-level=debug"
     assert "--log-level=debug" not in plan["runtime-node-0"]
+
+
+def test_simulated_pods_have_the_full_lifecycle_unless_the_cluster_has_chosen_the_short_one(tmp_path: Path) -> None:
+    for given, lifecycle in ((None, "full"), ("short", "short"), (None, "short"), ("full", "full")):
+        made = resolve_settings(tmp_path / "a", wanted(engine="fake", pod_lifecycle=given))
+        assert value(plan_of(made, tmp_path / "a")["nodes"], "--pod-lifecycle") == lifecycle
+    with pytest.raises(ClusterError, match="needs --engine fake"):
+        resolve_settings(tmp_path / "b", wanted(pod_lifecycle="short"))
+    with pytest.raises(ClusterError, match="there is no pod lifecycle 'brief'"):
+        resolve_settings(tmp_path / "b", wanted(engine="fake", pod_lifecycle="brief"))
 
 
 def test_nodes_that_run_nothing_share_a_process(tmp_path: Path) -> None:
