@@ -25,7 +25,7 @@ def write_busybox(path: Path, name: str, busybox: Path) -> None:
     layer = _tar(
         files, links={f"bin/{applet}": "busybox" for applet in APPLETS}, directories=("tmp", "proc", "sys", "dev")
     )
-    packed = gzip.compress(layer, mtime=0)
+    packed = gzip.compress(layer, compresslevel=1, mtime=0)
     config = {
         "architecture": "amd64",
         "os": "linux",

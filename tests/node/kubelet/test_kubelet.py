@@ -11,6 +11,7 @@ from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, PERSISTENTVOLUMECLAIMS, PODS
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.node.kubelet.pods.launcher import Launcher
 from tests.node.kubelet.world import World, in_phase, is_gone, is_ready, world
+from tests.node.runtime.process import running_runtime, runtime_in_process
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -18,9 +19,9 @@ pytestmark = pytest.mark.slow
 MOUNTS_V = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
 
 
-def run(home: Path, scenario) -> None:
+def run(home: Path, scenario, runtime=runtime_in_process) -> None:
     async def main() -> None:
-        async with world(home) as found, found.running_kubelet():
+        async with world(home, runtime=runtime) as found, found.running_kubelet():
             await scenario(found)
 
     asyncio.run(main())
@@ -112,7 +113,7 @@ def test_who_watches_a_pod_sees_its_new_image_and_no_gap(node):
     node.run(scenario)
 
 
-def test_a_pod_that_does_not_fit_is_refused(tmp_path):
+def test_a_pod_that_does_not_fit_is_refused(node):
     async def scenario(w: World):
         half = {"resources": {"requests": {"cpu": "1500m"}}}
         await w.create("first", "sleep", "1000", container=half)
@@ -131,7 +132,7 @@ def test_a_pod_that_does_not_fit_is_refused(tmp_path):
         gone = await w.wait("third", in_phase("Failed"))
         assert (gone.status.reason, gone.status.message) == ("Preempting", "Preempted in order to admit critical pod")
 
-    run(tmp_path, scenario)
+    node.run(scenario)
 
 
 def test_a_crashing_container_is_restarted_ever_more_slowly(tmp_path):
@@ -402,7 +403,7 @@ def test_a_killed_runtime_costs_no_container(tmp_path):
         assert container_state(pod).containerID == container_state(before).containerID
         assert is_ready(pod)
 
-    run(tmp_path, scenario)
+    run(tmp_path, scenario, running_runtime)
 
 
 def test_a_pod_that_comes_back_while_it_is_cleared_away_runs_again(tmp_path, monkeypatch):

@@ -1,4 +1,4 @@
-"""A node in a test: an apiserver in this process, a runtime as a real process, and a kubelet between them."""
+"""A node in a test: an API server, a runtime and a kubelet in this process, with real programs as containers."""
 
 import asyncio
 import contextlib
@@ -23,7 +23,7 @@ from minik8s.node.kubelet.node.eviction import EvictionPolicy
 from minik8s.node.kubelet.node.node import HostFacts
 from minik8s.node.kubelet.spec.dns import ClusterDns
 from tests.control.apiserver.harness import ADMIN, local_api
-from tests.node.runtime.process import RuntimeProcess, running_runtime
+from tests.node.runtime.process import Runtime, running_runtime, runtime_in_process
 from tests.ports import free_port
 from tests.waiting import until
 
@@ -56,7 +56,7 @@ class Line:
 class World:
     """The parts, and what tests ask of them."""
 
-    def __init__(self, home: Path, api: Any, runtime: RuntimeProcess) -> None:
+    def __init__(self, home: Path, api: Any, runtime: Runtime) -> None:
         self.home = home
         self.runtime = runtime
         self.client = Client(api.as_user(ADMIN), field_manager="test")
@@ -160,9 +160,9 @@ def in_phase(phase: str):
 
 
 @contextlib.asynccontextmanager
-async def world(home: Path, *, within_s: float | None = 300) -> AsyncIterator[World]:
-    async with asyncio.timeout(within_s), local_api() as api, running_runtime(home) as runtime:
-        yield World(home, api, runtime)
+async def world(home: Path, *, within_s: float | None = 300, runtime: Any = runtime_in_process) -> AsyncIterator[World]:
+    async with asyncio.timeout(within_s), local_api() as api, runtime(home) as running:
+        yield World(home, api, running)
 
 
 class SharedNode:
@@ -189,7 +189,8 @@ class SharedNode:
         found: asyncio.Future[World] = asyncio.get_running_loop().create_future()
 
         async def hold() -> None:
-            async with world(self.home, within_s=None) as one, one.running_kubelet():
+            # A process of its own stops the containers also between two tests, when this loop does not run.
+            async with world(self.home, within_s=None, runtime=running_runtime) as one, one.running_kubelet():
                 found.set_result(one)
                 await self._end.wait()
 

@@ -2,16 +2,20 @@
 
 import asyncio
 import contextlib
+import random
 import signal
 import sys
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
+from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.runtime.cri import CONTAINER_NAME, POD_NAME, POD_NAMESPACE, POD_UID, CriClient, CriError
+from minik8s.node.runtime.server import Config, RuntimeServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.waiting import until
 
 DEADLINE_S = 60.0
+POD_CIDR = "127.77.1.0/24"
 MINIK8S = (sys.executable, "-c", "from minik8s.cli.main import main; main()")
 
 
@@ -78,7 +82,7 @@ class RuntimeProcess(Runtime):
         self,
         home: Path,
         *flags: str,
-        pod_cidr: str = "127.77.1.0/24",
+        pod_cidr: str = POD_CIDR,
         prefix: Sequence[str] = (),
         line: Sequence[str] = MINIK8S,
         env=None,
@@ -156,6 +160,24 @@ async def running_runtime(home: Path, *flags: str, **who) -> AsyncIterator[Runti
         # SIGTERM, so that no container outlives its test.
         await runtime.kill(signal.SIGTERM)
         await runtime.client.close()
+
+
+@contextlib.asynccontextmanager
+async def runtime_in_process(home: Path) -> AsyncIterator[Runtime]:
+    """The same runtime as a task, for tests that do not kill it: a new interpreter takes longer than most of them."""
+    runtime = Runtime(home, POD_CIDR)
+    config = Config(listen=runtime.socket, root=home / "root", stop_grace_s=1)
+    server = RuntimeServer(config, clock=SystemClock(), rng=random.Random())
+    serving = asyncio.create_task(server.run())
+    try:
+        await until(lambda: serving.done() or not any(check() for check in server.checks().values()))
+        await runtime.client.set_pod_cidr(runtime.pod_cidr)
+        yield runtime
+    finally:
+        await runtime.client.close()
+        serving.cancel()  # It stops the containers.
+        with contextlib.suppress(asyncio.CancelledError):
+            await serving
 
 
 def host_pid(home: Path, pid: int) -> int:

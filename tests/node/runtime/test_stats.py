@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from minik8s.wire.cri import api_pb2 as cri
-from tests.node.runtime.process import RuntimeProcess, running_runtime
+from tests.node.runtime.process import Runtime, runtime_in_process
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -22,14 +22,14 @@ exec sleep 1000
 """
 
 
-async def stats_of(runtime: RuntimeProcess, container_id: str) -> cri.ContainerStats:
+async def stats_of(runtime: Runtime, container_id: str) -> cri.ContainerStats:
     answer = await runtime.client._call(cri.ContainerStatsRequest(container_id=container_id))
     return answer.stats
 
 
 def test_a_container_s_processes_are_counted_wherever_they_went(tmp_path):
     async def main() -> None:
-        async with asyncio.timeout(120), running_runtime(tmp_path) as runtime:
+        async with asyncio.timeout(120), runtime_in_process(tmp_path) as runtime:
             pod = runtime.sandbox_config("web")
             sandbox = await runtime.client.run_sandbox(pod)
             idle = await runtime.launch(sandbox, pod, "idle", "sleep", "1000")

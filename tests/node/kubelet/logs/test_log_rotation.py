@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.kubelet.logs.log_rotation import full, make_room, remove
-from tests.node.kubelet.test_kubelet import container_state, run
+from tests.node.kubelet.test_kubelet import container_state
 from tests.node.kubelet.world import World, is_ready
 from tests.waiting import until
 
@@ -49,12 +49,12 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.slow
-def test_a_full_log_is_moved_away_while_its_container_writes_on(tmp_path):
+def test_a_full_log_is_moved_away_while_its_container_writes_on(node):
     async def scenario(w: World):
         script = "while :; do head -c 2000 /dev/zero | tr '\\0' x; echo; sleep 0.01; done"
         await w.create("talker", "sh", "-c", script)
         pod = await w.wait("talker", is_ready)
-        logs = tmp_path / f"kubelet/logs/default_talker_{pod.metadata.uid}/c"
+        logs = w.home / f"kubelet/logs/default_talker_{pod.metadata.uid}/c"
 
         async def is_rotated() -> bool:
             files = sorted(path.name for path in logs.iterdir())
@@ -63,4 +63,4 @@ def test_a_full_log_is_moved_away_while_its_container_writes_on(tmp_path):
         await until(is_rotated)
         assert container_state(pod).restartCount == 0
 
-    run(tmp_path, scenario)
+    node.run(scenario)

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.core_v1 import PODS
-from tests.node.kubelet.test_kubelet import container_state, run
+from tests.node.kubelet.test_kubelet import container_state
 from tests.node.kubelet.world import World, in_phase, is_gone, is_ready
 from tests.node.runtime.process import is_alive
 from tests.waiting import until
@@ -11,17 +11,17 @@ from tests.waiting import until
 pytestmark = pytest.mark.slow
 
 
-def test_a_pod_ends_at_its_deadline(tmp_path):
+def test_a_pod_ends_at_its_deadline(node):
     async def scenario(w: World):
         await w.create("late", "sleep", "1000", activeDeadlineSeconds=1)
         pod = await w.wait("late", in_phase("Failed"))
         assert pod.status.reason == "DeadlineExceeded"
         assert all(each.state.terminated for each in pod.status.containerStatuses or ())  # none, if it came too late
 
-    run(tmp_path, scenario)
+    node.run(scenario)
 
 
-def test_the_pre_stop_hook_comes_before_the_signal(tmp_path):
+def test_the_pre_stop_hook_comes_before_the_signal(tmp_path, node):
     async def scenario(w: World):
         lifecycle = {"preStop": {"exec": {"command": ["sh", "-c", f"echo hook >>{tmp_path}/told"]}}}
         script = f"trap 'echo signal >>{tmp_path}/told; exit 0' TERM; echo up; while :; do sleep 0.05; done"
@@ -31,10 +31,10 @@ def test_the_pre_stop_hook_comes_before_the_signal(tmp_path):
         await w.wait("hooked", is_gone)
         assert (tmp_path / "told").read_text().split() == ["hook", "signal"]
 
-    run(tmp_path, scenario)
+    node.run(scenario)
 
 
-def test_a_deleted_pod_does_not_wait_for_its_post_start_hook(tmp_path):
+def test_a_deleted_pod_does_not_wait_for_its_post_start_hook(node):
     async def scenario(w: World):
         lifecycle = {"postStart": {"exec": {"command": ["sleep", "3600"]}}}
         script = "trap 'exit 0' TERM; echo up; while :; do sleep 0.05; done"
@@ -44,17 +44,17 @@ def test_a_deleted_pod_does_not_wait_for_its_post_start_hook(tmp_path):
         await w.client.delete(PODS, "eager", namespace="default")
         await w.wait("eager", is_gone)
 
-    run(tmp_path, scenario)
+    node.run(scenario)
 
 
-def test_a_shorter_grace_period_cuts_a_stubborn_pod_short(tmp_path):
+def test_a_shorter_grace_period_cuts_a_stubborn_pod_short(node):
     async def scenario(w: World):
         script = "trap '' TERM; echo up; while :; do sleep 0.05; done"
         await w.create("stubborn", "sh", "-c", script, terminationGracePeriodSeconds=600)
         await w.logged("stubborn", "up")
         pod = await w.wait("stubborn", is_ready)
         container = container_state(pod).containerID.removeprefix("minik8s://")
-        pid = int((tmp_path / "root/containers" / container / "pid").read_text().split()[0])
+        pid = int((w.home / "root/containers" / container / "pid").read_text().split()[0])
         await w.client.delete(PODS, "stubborn", namespace="default")
         await w.wait("stubborn", lambda pod: pod.metadata.deletionTimestamp is not None)
         await w.client.delete(PODS, "stubborn", namespace="default", grace_period_s=0)
@@ -65,4 +65,4 @@ def test_a_shorter_grace_period_cuts_a_stubborn_pod_short(tmp_path):
 
         await until(is_dead)
 
-    run(tmp_path, scenario)
+    node.run(scenario)

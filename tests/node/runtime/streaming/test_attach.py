@@ -6,7 +6,6 @@ import re
 import pytest
 
 from minik8s.node.kubelet.runtime.cri import StreamOptions
-from tests.node.runtime.process import running_runtime
 from tests.node.runtime.streaming.client import remote_command
 
 pytestmark = pytest.mark.slow
@@ -93,22 +92,17 @@ def test_a_container_that_has_ended_cannot_be_attached_to(shared):
 
 
 @pytest.mark.parametrize("has_terminal", [False, True], ids=["pipes", "terminal"])
-def test_a_killed_runtime_costs_neither_input_nor_terminal(tmp_path, has_terminal):
+def test_a_killed_runtime_costs_neither_input_nor_terminal(shared, has_terminal):
     streams = ("stdin", "stdout", "resize") if has_terminal else ("stdin", "stdout", "stderr")
 
-    async def main():
-        async with asyncio.timeout(120), running_runtime(tmp_path) as runtime:
-            sandbox = runtime.sandbox_config("web")
-            sandbox_id = await runtime.client.run_sandbox(sandbox)
-            container = await runtime.launch(
-                sandbox_id, sandbox, "m", "cat", stdin=True, stdin_once=True, tty=has_terminal
-            )
-            await runtime.kill()
-            await runtime.start()
-            url = await runtime.client.attach_url(container, ON_TERMINAL if has_terminal else BOTH)
-            async with remote_command(url, *streams) as attached:
-                await attached.type(b"still there\n\x04" if has_terminal else b"still there\n", is_all=not has_terminal)
-                assert (await attached.read()).replace(b"\r", b"").endswith(b"still there\n")
-            assert (await runtime.ended("uid-web", container)).exit_code == 0
+    async def scenario(runtime, sandbox, sandbox_id):
+        container = await runtime.launch(sandbox_id, sandbox, "m", "cat", stdin=True, stdin_once=True, tty=has_terminal)
+        await runtime.kill()
+        await runtime.start()
+        url = await runtime.client.attach_url(container, ON_TERMINAL if has_terminal else BOTH)
+        async with remote_command(url, *streams) as attached:
+            await attached.type(b"still there\n\x04" if has_terminal else b"still there\n", is_all=not has_terminal)
+            assert (await attached.read()).replace(b"\r", b"").endswith(b"still there\n")
+        assert (await runtime.ended("uid-web", container)).exit_code == 0
 
-    asyncio.run(main())
+    shared.play(scenario)

@@ -18,7 +18,7 @@ from minik8s.node.runtime.engines.command import ExecSpec
 from minik8s.node.runtime.engines.terminal import window_size
 from minik8s.node.runtime.streaming import exec as exec_session
 from minik8s.node.runtime.streaming.exec import TerminalWindow
-from tests.node.runtime.process import host_pid, is_alive, running_runtime
+from tests.node.runtime.process import host_pid, is_alive
 from tests.node.runtime.streaming.client import connected, remote_command
 from tests.waiting import until
 
@@ -210,23 +210,21 @@ def test_a_client_that_talks_nonsense_is_cut_off_alone(shared, said):
     shared.run(scenario)
 
 
-def test_a_killed_runtime_ends_the_streams_and_its_successor_has_new_ones(tmp_path):
-    async def main():
-        async with asyncio.timeout(120), running_runtime(tmp_path) as runtime:
-            sandbox = runtime.sandbox_config("web")
-            container = await runtime.launch(await runtime.client.run_sandbox(sandbox), sandbox, "m", "sleep", "1000")
-            url = await runtime.client.exec_url(container, ["sh", "-c", "echo up; sleep 1000"], StreamOptions())
-            async with remote_command(url, "stdout", "stderr") as command:
-                await command.read_until(b"up\n")
-                await runtime.kill()
-                with pytest.raises(StreamReset):
-                    await command.read()
-            await runtime.start()
-            url = await runtime.client.exec_url(container, ["echo", "again"], StreamOptions())
-            async with remote_command(url, "stdout", "stderr") as command:
-                assert await command.read() == b"again\n"
+def test_a_killed_runtime_ends_the_streams_and_its_successor_has_new_ones(shared):
+    async def scenario(runtime, sandbox, sandbox_id):
+        container = await runtime.launch(sandbox_id, sandbox, "m", "sleep", "1000")
+        url = await runtime.client.exec_url(container, ["sh", "-c", "echo up; sleep 1000"], StreamOptions())
+        async with remote_command(url, "stdout", "stderr") as command:
+            await command.read_until(b"up\n")
+            await runtime.kill()
+            with pytest.raises(StreamReset):
+                await command.read()
+        await runtime.start()
+        url = await runtime.client.exec_url(container, ["echo", "again"], StreamOptions())
+        async with remote_command(url, "stdout", "stderr") as command:
+            assert await command.read() == b"again\n"
 
-    asyncio.run(main())
+    shared.play(scenario)
 
 
 @pytest.mark.parametrize(

@@ -129,7 +129,7 @@ def test_pods_reach_each_other_and_the_node_their_ports(tmp_path, plugins):
 
             client = pod_of(runtime, "client")
             other = await runtime.client.run_sandbox(client)
-            script = f"until wget -q -O - http://{address}/passwd; do :; done; grep client /etc/hosts"
+            script = f"until wget -q -O - http://{address}/passwd; do sleep 0.05; done; grep client /etc/hosts"
             caller = await runtime.launch(other, client, "m", "sh", "-c", script)
             assert (await runtime.ended("uid-client", caller)).exit_code == 0
             said = runtime.log_text("client")
@@ -157,7 +157,7 @@ def test_containers_and_their_network_survive_a_killed_runtime(tmp_path, program
         async with running(tmp_path, program=program) as (node, runtime):
             pod = pod_of(runtime, "web")
             sandbox = await runtime.client.run_sandbox(pod)
-            script = "echo before; until test -e /tmp/go; do :; done; echo during; exit 5"
+            script = "echo before; until test -e /tmp/go; do sleep 0.05; done; echo during; exit 5"
             short = await runtime.launch(sandbox, pod, "m", "sh", "-c", script)
             long = await runtime.launch(sandbox, pod, "l", "sleep", "1000")
             await runtime.kill()
