@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.install import local_pod
 from minik8s.install.errors import InstallError
+from minik8s.install.running import StartPatience
 from minik8s.install.sandbox import why_no_sandbox
 from minik8s.testing import Cluster
 from minik8s.testing.cluster_handle import ClusterHandle
@@ -16,8 +17,6 @@ from minik8s.testing.snapshots import ClusterSnapshot
 from tests.install import greeter
 from tests.ports import free_port
 from tests.waiting import wait_until
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")
@@ -38,6 +37,7 @@ def card(cluster: ClusterHandle) -> str:
     return cluster.kubectl("get", "configmap/sample", "-o", "jsonpath={.data.text}")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("namespaces")
 def test_two_clusters_run_the_operator_as_its_deployment_says(snapshot: ClusterSnapshot) -> None:
     with snapshot.fork() as one, snapshot.fork() as two:
@@ -54,6 +54,7 @@ def test_two_clusters_run_the_operator_as_its_deployment_says(snapshot: ClusterS
     assert not Path("/greeter-word").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("namespaces")
 def test_a_program_that_waits_for_a_file_gets_it_when_its_secret_changes(
     snapshot: ClusterSnapshot, tmp_path: Path
@@ -70,6 +71,7 @@ def test_a_program_that_waits_for_a_file_gets_it_when_its_secret_changes(
         wait_until(lambda: log.read_text() == "Ahoy", "the program prints the file")
 
 
+@pytest.mark.slow
 def test_without_namespaces_paths_are_replaced(
     snapshot: ClusterSnapshot, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -82,6 +84,7 @@ def test_without_namespaces_paths_are_replaced(
             assert card(cluster) == "Hello, world, from greeter-system"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("namespaces")
 def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: ClusterSnapshot) -> None:
     program = sys.executable, "-Sc", "raise SystemExit('WATCH_NAMESPACE is not set')"
@@ -91,3 +94,9 @@ def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: C
         cluster.installed(greeter.MANIFESTS, *program),
     ):
         pass
+
+
+@pytest.mark.parametrize(("cpu_share", "expected_s"), [(0.001, 31), (0.1, 181)], ids=["idle", "on a busy machine"])
+def test_a_program_that_computes_gets_more_time_to_start(cpu_share: float, expected_s: int) -> None:
+    patience = StartPatience()
+    assert next(at_s for at_s in range(1000) if patience.is_over(at_s, at_s * cpu_share)) == expected_s

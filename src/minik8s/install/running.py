@@ -8,19 +8,32 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from minik8s.cluster.processes.process import cpu_s
 from minik8s.install.applying import FOLDER, TargetCluster
 from minik8s.install.errors import InstallError
 from minik8s.install.installation import Installation, ReplacedContainer
 from minik8s.install.local_pod import LocalPod
 from minik8s.kit.time.clock import SystemClock
 
-READY_S = 60.0
-"""How long a program may take until it is ready."""
-_POLL_EVERY_S, _STOP_S = 0.1, 3.0
+_POLL_EVERY_S, _POLL_MAX_S, _STOP_S = 0.1, 1.0, 3.0
+_IDLE_S, _WORK_S, _START_MAX_S = 30.0, 1.0, 180.0
 _RESTART_S, _RESTART_MAX_S = 0.25, 10.0
 _FAILED_STARTS = 3
 """Some operators end on purpose when they have written their first certificate."""
 _LOG_LINES, _LOG_BYTES = 15, 8000
+
+
+class StartPatience:
+    """Decides how long a program may take until it is ready: longer while it computes, as on a busy machine. Pure."""
+
+    def __init__(self) -> None:
+        self._worked_at_s = self._used_s = 0.0
+
+    def is_over(self, passed_s: float, used_s: float) -> bool:
+        """Whether to give up, given the time since the start and the CPU time that the program has used."""
+        if used_s - self._used_s >= _WORK_S:
+            self._worked_at_s, self._used_s = passed_s, used_s
+        return passed_s > min(self._worked_at_s + _IDLE_S, _START_MAX_S)
 
 
 class RunningOperator:
@@ -30,6 +43,7 @@ class RunningOperator:
         self.container, self.log = container, log
         self._pod, self._environment = pod, pod.environment | dict(variables)
         self._command = [word.replace("{kubeconfig}", pod.environment["KUBECONFIG"]) for word in pod.command]
+        self._pid = 0
         self._exit_codes: list[int] = []
         self._is_stopped = threading.Event()
 
@@ -44,14 +58,16 @@ class RunningOperator:
         self._is_stopped.set()
         self._thread.join()
 
-    def wait_until_ready(self, timeout_s: float = READY_S) -> None:
+    def wait_until_ready(self) -> None:
         """Wait for the readiness probe and the ports of webhooks. Raises InstallError with the end of the log."""
-        clock = SystemClock()
-        deadline_s = clock.monotonic_s() + timeout_s
-        while not self._is_stopped.wait(_POLL_EVERY_S) and (reason := self._pod.why_unready()):
+        clock, patience = SystemClock(), StartPatience()
+        begun_s = clock.monotonic_s()
+        while reason := self._pod.why_unready():
             self.check()
-            if clock.monotonic_s() > deadline_s:
-                raise self._failure(f"is not ready after {timeout_s:g} s: {reason}")
+            passed_s = clock.monotonic_s() - begun_s
+            if patience.is_over(passed_s, cpu_s(self._pid)):
+                raise self._failure(f"is not ready after {passed_s:.0f} s: {reason}")
+            self._is_stopped.wait(min(_POLL_EVERY_S + passed_s / 20, _POLL_MAX_S))
 
     def check(self) -> None:
         """Raise InstallError if the program ends again and again."""
@@ -61,13 +77,14 @@ class RunningOperator:
     def _failure(self, what: str) -> InstallError:
         with self.log.open("rb") as log:
             log.seek(max(0, self.log.stat().st_size - _LOG_BYTES))
-            lines = [*dict.fromkeys(log.read().decode(errors="replace").splitlines())][-_LOG_LINES:]
+            lines = log.read().decode(errors="replace").splitlines()
+        lines = [*dict.fromkeys(reversed(lines))][:_LOG_LINES][::-1]  # Each start prints the same.
         end = "Its last lines:\n  " + "\n  ".join(lines) if lines else "It has printed nothing."
         return InstallError(f"`{' '.join(self.container.command)}`, in place of {self.container}, {what}. {end}")
 
     def _spawn(self) -> "subprocess.Popen[bytes]":
         with self.log.open("ab") as log:
-            return subprocess.Popen(
+            process = subprocess.Popen(
                 self._command,
                 env=self._environment,
                 stdin=subprocess.DEVNULL,
@@ -75,6 +92,8 @@ class RunningOperator:
                 stderr=log,
                 start_new_session=True,
             )
+        self._pid = process.pid
+        return process
 
     def _keep_running(self, process: "subprocess.Popen[bytes]") -> None:
         while not self._is_stopped.wait(_POLL_EVERY_S):

@@ -14,9 +14,10 @@ from minik8s.install.errors import InstallError
 from minik8s.install.installation import Installation, plan
 from minik8s.install.objects import CRD
 from minik8s.install.rendering import render
-from minik8s.install.running import READY_S, RunningOperator, running
+from minik8s.install.running import RunningOperator, running
 from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, RequestLogReader, store_watch
 from minik8s.sweep.setup.leases import ProgramLeases
+from minik8s.sweep.setup.program import READY_S
 from minik8s.sweep.setup.scenario import Scenario, in_namespace
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit

@@ -12,11 +12,12 @@ from pathlib import Path
 from time import monotonic, time
 
 from minik8s.install.local_pod import LocalPod
-from minik8s.install.running import READY_S
 from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_disk, with_descendants
 from minik8s.sweep.observation.outcomes import ProgramEvent
 from minik8s.sweep.setup.leases import ProgramLeases
 
+READY_S = 60.0
+"""How long an installed operator is waited for after its start."""
 _STOP_S = 3.0
 _LOG_BYTES = 200_000
 _COLOR = re.compile(r"\x1b\[[0-9;]*m")
