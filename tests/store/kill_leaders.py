@@ -14,12 +14,14 @@ import contextlib
 import sys
 import tempfile
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.replicas import Replicas
+from tests.waiting import until
 
 WRITERS = 210
 VALUE = b"x" * 128
@@ -52,6 +54,8 @@ class Load:
     def __init__(self, replicas: Replicas, outcome: Outcome) -> None:
         self.replicas, self.outcome = replicas, outcome
         self.stopping = False
+        self.running = asyncio.Event()  # Writers wait while it is not set.
+        self.running.set()
         self.in_flight = 0
         self._begun = 0
         self._acknowledged = asyncio.Condition()
@@ -61,6 +65,7 @@ class Load:
         """Put one key after another, changing to the next member whenever one fails."""
         names, turn = self.replicas.names, writer
         for number in range(sys.maxsize):
+            await self.running.wait()
             if self.stopping:
                 return
             key = f"w/{writer:03}/{number:06}".encode()
@@ -135,7 +140,10 @@ async def kill_leaders(directory: Path, kills: int) -> Outcome:
             await asyncio.wait_for(load.progress(), 120)
             outcome.gaps_s.append(loop.time() - killed_s)
             await asyncio.sleep(0.3)
+            load.running.clear()  # Writes during the start of a process would only cost time.
             await replicas.start(leader)
+            await until(partial(replicas.status, leader))
+            load.running.set()
             await _caught_up(replicas, leader)
         load.stopping = True
         await asyncio.wait_for(asyncio.gather(*writers), 120)

@@ -118,7 +118,7 @@ async def test_a_create_whose_object_is_already_deleted_is_found_in_the_history(
 
 
 @scenario
-async def test_a_deletion_whose_answer_was_lost_does_not_hit_the_next_object_of_that_name():
+async def test_a_deletion_whose_response_was_lost_does_not_hit_the_next_object_of_that_name():
     async with local_store() as store:
         plain = made(store)
         first = await plain.create(KEY, document())
@@ -172,7 +172,7 @@ async def test_an_update_that_another_beat_is_superseded_although_its_answer_was
 
 
 @scenario
-async def test_an_update_that_was_overwritten_before_its_answer_was_lost_has_succeeded():
+async def test_an_update_that_was_overwritten_before_its_response_was_lost_has_succeeded():
     async with local_store() as store:
         plain = made(store)
         created = await plain.create(KEY, document(x="1"))
