@@ -15,6 +15,7 @@ from click.testing import CliRunner
 from minik8s.cli.main import main
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.html_report import write_report
+from minik8s.timeline.secrets import read_secrets
 from tests.ui.serving import place_of, read
 from tests.waiting import wait_until
 
@@ -71,6 +72,19 @@ def test_history_prints_the_values_that_the_user_asks_for(marked: Cluster) -> No
     assert not any(form in history(marked, "secret/login") for form in FORMS)
     assert FORMS[1] in history(marked, "secret/login", "-o", "yaml")
     assert VALUE in history(marked, "configmap/copy", "--show-secrets")
+
+
+@pytest.mark.parametrize("words", ["status", "requests --user-agent *kubectl*", "why -n marked pod/app -o json"])
+def test_other_commands_print_no_copies(marked: Cluster, words: str) -> None:
+    place = ["--kubeconfig", marked.kubeconfig] if words.startswith("why") else place_of(marked)
+    output = CliRunner().invoke(main, [*words.split(), *place], catch_exceptions=False).stdout
+    assert "node-0" in output or "marked" in output or "app" in output
+    assert not any(form in output for form in FORMS)
+
+
+def test_a_deleted_cluster_has_no_secrets(marked: Cluster, tmp_path: Path) -> None:
+    assert read_secrets(marked.record, tmp_path / "deleted") == []
+    assert not (tmp_path / "deleted").exists()
 
 
 def test_a_page_and_the_description_of_a_namespace_hide_copies(marked: Cluster, tmp_path: Path) -> None:

@@ -158,10 +158,10 @@ class Redactor:
 
 
 def _values_to_find(secret: Mapping[str, Any]) -> Iterator[bytes]:
-    """Yield the values of a Secret whose copies are hidden: not those that its own name or namespace shows."""
+    """Yield the values of a Secret whose copies are hidden: not its namespace, the default one, or its name."""
     metadata = secret.get("metadata") or {}
     name, namespace = str(metadata.get("name", "")), str(metadata.get("namespace", ""))
-    public = {each.encode() for each in (name, namespace, *re.split(r"[-.]", name))}
+    public = {each.encode() for each in (name, namespace, "default", *re.split(r"[-.]", name))}
     secret_keys = _SECRET_KEYS.get(str(secret.get("type")))
     for field in ("data", "stringData"):
         values = secret.get(field)

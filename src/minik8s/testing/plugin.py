@@ -131,7 +131,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         cluster, namespace = item.stash[_USED]
         report.sections.append((f"minik8s namespace {namespace}", cluster.describe(namespace)))
     used = (getattr(item, "funcargs", None) or {}).get("minik8s")
-    if not used:
+    if used is None or not hasattr(used, "record"):  # A project may have a fixture of its own with this name.
         return
     if report.failed and call.excinfo and (directory := item.config.getoption("--minik8s-report")):
         report.sections.append(("minik8s report", _write_page(directory, item, call.excinfo.exconly(), used)))

@@ -38,6 +38,8 @@ def read_secrets(
 
     Give the `versions` of the store if you have read them. Of encrypted Secrets, only the newest version is known.
     """
+    if not (directory / "pki").is_dir():  # The cluster was deleted, and new certificates would create it again.
+        return []
     certificates = Certificates(cluster, directory / "pki")
     if versions is None:
         try:
