@@ -28,7 +28,7 @@ from minik8s.sweep.verdict.schedule import Shard
 CREATE = LoggedRequest("create", "services", "default", "web", code=201, has_changed=True)
 SLOW, LOST = (parse(f"{kind}:create:services:default/web:1") for kind in ("slow", "lost"))
 PLANNED = 7  # the kinds that apply to a creation that is not cached
-STUCK_PHASE = "changed:Website:default/web:status.phase"
+STUCK_PHASE = "changed:Website:web:status.phase"
 Program = Callable[[Disturbance | None, RunTimeouts], RunOutcome]
 
 
@@ -132,7 +132,7 @@ def test_a_program_that_only_needs_more_time_has_no_finding() -> None:
 
 
 def test_errors_of_a_program_whose_resources_are_ready_are_only_shown() -> None:
-    result = swept(lambda *_: replace(outcome(), errors={0: ["ERROR no telemetry"]}))
+    result = swept(lambda *_: replace(outcome(), errors={phase: ["ERROR no telemetry"] for phase in (0, 1)}))
     assert (result.findings, result.undisturbed[-1]) == ([], "logged again and again: ERROR no telemetry")
 
 
@@ -199,7 +199,7 @@ def test_accepted_findings_are_not_repeated_and_obsolete_ones_are_reported() -> 
 
 def test_an_accepted_problem_of_undisturbed_runs_is_not_waited_for() -> None:
     pool = InstantPool(stuck)
-    result = swept(pool, exemptions=Exemptions(accepted={"stuck:Website:default/web": "known"}))
+    result = swept(pool, exemptions=Exemptions(accepted={"stuck:Website:web": "known"}))
     assert (result.findings, result.disturbances, pool.runs.count(None)) == ([], PLANNED, 5)
 
 
@@ -214,7 +214,7 @@ def test_harm_behind_a_slow_recovery_is_found() -> None:
             return outcome()
         return replace(outcome(), phases=[[]]) if timeouts.is_brief else stuck()
 
-    assert [each.id for each in swept(program).findings] == ["left:Website:default/web"]
+    assert [each.id for each in swept(program).findings] == ["left:Website:web"]
 
 
 def with_secret(disturbance: Disturbance | None, salt: str) -> RunOutcome:

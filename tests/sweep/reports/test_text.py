@@ -42,7 +42,7 @@ def test_a_report_begins_with_cause_and_effect_and_ends_with_a_command() -> None
         "     WorkerGroup web: 1 → 0",
         "     Pod web-*: 2 → 0",
         f"   To repeat this run: minik8s sweep --apply a.yaml --only {LOST.id} -- python 'my operator.py'",
-        "   ID: missing:WorkerGroup:default/web",
+        "   ID: missing:WorkerGroup:web",
     ]
     command = [
         "minik8s",

@@ -82,6 +82,11 @@ def test_an_additional_object_is_the_same_effect_whether_it_is_deleted_or_not() 
     assert effect_key(left) == effect_key(deleted)
 
 
+def test_copies_in_several_namespaces_are_one_effect() -> None:
+    one, other = (Difference("missing", 0, ObjectId(("Secret", namespace, "copy"))) for namespace in "ab")
+    assert (effect_key(one), one.id) == (effect_key(other), other.id)
+
+
 def test_the_probability_of_a_chance_result() -> None:
     assert round(probability(0, 3, 0.1), 9) == 1
     assert round(probability(2, 3, 0.5), 9) == 0.5

@@ -38,9 +38,9 @@ class Difference(msgspec.Struct, frozen=True):
 
     @property
     def id(self) -> str:
-        """The name by which users accept it, such as `missing:Secret:default/web`. It contains no value of a field."""
+        """The name by which users accept it, such as `missing:Secret:web`. It has no namespace, and no value."""
         kind = "extra" if self.kind == "created" else self.kind
-        place = [self.object.kind, f"{self.object[1]}/{self.object.name}"] if self.object.kind else []
+        place = [self.object.kind, self.object.name] if self.object.kind else []
         return ":".join([kind, *place, *([self.path] if self.kind in ("changed", "refused") else [])])
 
 

@@ -39,6 +39,8 @@ def step_problems(end: StepEnd, names: Names) -> list[Difference]:
     found = [*_stuck(end, names), *_refused(end, names)]
     if found:
         return [*{each.id: each for each in found}.values()]
+    if not end.steps_left:  # No resource is left by which to tell whether an error matters.
+        return []
     resources = custom_resources(end.documents)
     is_working = bool(resources) and all(is_ready(each) for each in resources)
     if end.errors and not is_working:
@@ -47,7 +49,7 @@ def step_problems(end: StepEnd, names: Names) -> list[Difference]:
     pods = [
         each for each in end.documents if each["kind"] == "Pod" and each.get("status", {}).get("phase") == "Pending"
     ]
-    unready = [each for each in (*pods, *resources) if is_ready(each) is False] if end.steps_left else []
+    unready = [each for each in (*pods, *resources) if is_ready(each) is False]
     return [Difference("unready", end.phase, object_id(each, names), actual=status_text(each)) for each in unready[:1]]
 
 

@@ -22,12 +22,13 @@ Effect = Hashable
 
 def effect_key(difference: Difference) -> Effect:
     """Return what is equal if two runs show the same problem."""
+    target = difference.object.kind, difference.object.name  # Programs treat their copies in all namespaces alike.
     if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
-        return "additional", difference.object
+        return "additional", target
     if difference.kind == "endless":
-        return "endless", difference.object
+        return "endless", target
     actual = difference.actual if difference.kind == "changed" else ""
-    return difference.kind, difference.phase, difference.object, difference.path, actual
+    return difference.kind, difference.phase, target, difference.path, actual
 
 
 def probability(seen: int, runs: int, chance: float) -> float:
