@@ -203,6 +203,11 @@ def test_an_accepted_problem_of_undisturbed_runs_is_not_waited_for() -> None:
     assert (result.findings, result.disturbances, pool.runs.count(None)) == ([], PLANNED, 5)
 
 
+def test_a_crash_after_a_disturbance_that_is_accepted_hides_none_without() -> None:
+    result = swept(lambda *_: replace(outcome(), exit_codes=[2]), exemptions=Exemptions(accepted={"crashed": "known"}))
+    assert sentences(result) == ["Without any disturbance, the program ends once, with the exit code 2."]
+
+
 def test_an_ignored_field_is_not_compared() -> None:
     result = swept(broken_by_delay, exemptions=Exemptions(["Website:status"]))
     assert (result.findings, result.harmless) == ([], [])

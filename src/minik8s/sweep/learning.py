@@ -100,7 +100,7 @@ class Learning:
         """Whether a problem goes away in a run that waits for that. Later runs then wait, too."""
         problems = [each for each in learned.problems if each.id not in self.exemptions.accepted]
         kinds = {each.differences[0].kind for each in problems}
-        if not kinds or kinds & {"endless", "crashed"}:
+        if not kinds or kinds & {"endless", "crashing"}:
             return False
         wait_s = min(self.recover_s, _UNFINISHED_S) if kinds <= {*UNFINISHED} else self.recover_s
         self.report(f"Suspicious: without any disturbance, {effect(problems[0].differences)}")

@@ -11,10 +11,13 @@ import msgspec
 from minik8s.sweep.observation.objects import ObjectId
 
 _ORDER = (
-    *("failed", "crashed", "stuck", "refused", "errors", "waiting", "unready"),
+    *("failed", "crashed", "crashing", "stuck", "refused", "errors", "waiting", "unready"),
     *("recreated", "missing", "extra", "changed", "created", "number", "left", "endless"),
 )
-"""The kinds of differences, the most telling ones first. `number`: a changed number, such as a count in a status."""
+"""The kinds of differences, the most telling ones first. `number`: a changed number, such as a count in a status.
+
+`crashing` is without a disturbance, so that it is not accepted together with `crashed`.
+"""
 _DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
 """Kinds that other objects usually create. If their owner is different, too, the owner is named."""
 _HELM_REVISION = "sh.helm.release.v1."

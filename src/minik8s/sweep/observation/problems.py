@@ -28,8 +28,9 @@ def problems(run: RunOutcome, names: Names) -> list[Difference]:
     found = [each for phase in range(len(run.phases)) for each in step_problems(run.step_end(phase), names)]
     if not run.exit_codes or run.ended:  # A script that succeeds at last may have waited for something.
         return found
-    crash = Difference("crashed", path="once" if len(run.exit_codes) == 1 else "", actual=str(run.exit_codes[-1]))
-    return [crash, *found] if crash.path else [crash]
+    is_once = len(run.exit_codes) == 1
+    crash = Difference("crashing", expected="once" if is_once else "again and again", actual=str(run.exit_codes[-1]))
+    return [crash, *found] if is_once else [crash]
 
 
 def step_problems(end: StepEnd, names: Names) -> list[Difference]:

@@ -15,7 +15,7 @@ from minik8s.sweep.verdict.results import NotTried, SweepResult
 _LISTED_MAX = 12
 _ERRORS_MAX = 3
 _OF_THE_WHOLE_RUN = ("failed", "crashed", "recreated", "created")
-_WITHOUT_COMPARISON = ("stuck", "refused", "errors", "crashed", "endless")
+_WITHOUT_COMPARISON = ("stuck", "refused", "errors", "crashing", "endless")
 _NOT_REPEATED = ("--only", "--shard", "--budget", "--accept")
 """Flags with a value that the command for a single disturbance does not have."""
 
@@ -114,7 +114,7 @@ def request_line(request: LoggedRequest) -> str:
 
 def _telling_lines(found: Finding) -> list[str]:
     """Return the errors that the program has printed. One that has ended has printed the reason last."""
-    if any(each.kind == "crashed" for each in found.differences):
+    if any(each.kind in ("crashed", "crashing") for each in found.differences):
         return found.errors[-_ERRORS_MAX:] or found.outcome.log[-_ERRORS_MAX:]
     return found.errors[:_ERRORS_MAX]
 

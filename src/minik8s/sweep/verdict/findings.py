@@ -101,8 +101,8 @@ def describe(one: Difference) -> str:
         case "endless":
             how = f"changes of `{one.path}`" if one.path else "deletions and creations"
             return f"the changes of {one.object} never end: {how}{f' by {one.actual}' if one.actual else ''}"
-        case "crashed":
-            return f"the program ends {one.path or 'again and again'}, with the exit code {one.actual}"
+        case "crashed" | "crashing":
+            return f"the program ends {one.expected or 'again and again'}, with the exit code {one.actual}"
         case "stuck":
             return f"{one.object} stays in deletion{f', with the finalizer {one.actual}' if one.actual else ''}"
         case "refused":
