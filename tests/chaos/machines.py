@@ -199,6 +199,7 @@ class Load:
     rng: random.Random
     service: str = ""  # the address of one, if there is one
     recorder: Recorder = field(default_factory=Recorder)
+    order_every_s: float = 1.0  # on each machine, by a new process of kubectl
 
     def __post_init__(self) -> None:
         kubectl = find_kubectl()
@@ -216,7 +217,7 @@ class Load:
         self.watchers = [
             Watcher(machine, number, self.recorder, next_revision) for number, machine in enumerate(self.machines)
         ]
-        self.buyers = [Kubectl(machine, kubectl, 1.0) for machine in self.machines]
+        self.buyers = [Kubectl(machine, kubectl, self.order_every_s) for machine in self.machines]
         self.callers = [Caller(machine, self.service, 0.2) for machine in self.machines if self.service]
         self.operators = [Operator(machine) for machine in self.machines]
 
@@ -345,9 +346,11 @@ class Losses:
         assert record
         ports = [record.ports[f"{name}/health"] for name in ("loadbalancer", *record.store_names)]
         is_well: bool = machine.there(lambda: all(health.ask(port) == "ok" for port in ports)).result()
+        if not is_well:
+            return False
         nodes = machine.kubectl("get", "nodes", "--no-headers", "--request-timeout=2s", check=False).splitlines()
         states = {name: state for name, state, *_ in map(str.split, nodes)}
-        return is_well and states.get(self._node(machine), "Ready") == "Ready"
+        return states.get(self._node(machine), "Ready") == "Ready"
 
 
 def _metrics(machine: Machine) -> str:

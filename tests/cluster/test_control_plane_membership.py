@@ -16,7 +16,7 @@ import pytest
 from minik8s.cluster.connections.apiservers import SLICES
 from minik8s.cluster.records.cluster import RECORD
 from tests.chaos.machines import Load, Losses, judge
-from tests.cluster.writer import CONFIGMAPS
+from tests.cluster.writer import CONFIGMAPS, api_of
 from tests.e2e.harness import MINIK8S, ROOT, run
 from tests.e2e.machines import FAULT, Machine, connected
 from tests.waiting import wait_until
@@ -86,7 +86,7 @@ def lead_to(chosen: Machine, machines: list[Machine]) -> None:
 
 def items(machine: Machine, path: str) -> list[dict[str, Any]]:
     """The objects at a path, as that machine's API says."""
-    return json.loads(kubectl(machine, "get", "--raw", path))["items"]
+    return machine.there(lambda: api_of(machine.directory).get(path, timeout_s=60)).result()["items"]
 
 
 def names(machine: Machine, path: str) -> set[str]:
@@ -133,7 +133,7 @@ def test_the_first_of_three_machines_is_lost_under_load_and_the_others_go_on(mac
     print(third.minik8s(join, *invitation, "--node-name", "c", "--extra-config", "dns.log-level=debug"))
     assert json.loads((third.directory / RECORD).read_text())["extra_config"]["dns.log-level"] == "debug"
 
-    load = Load(machines, random.Random(1))
+    load = Load(machines, random.Random(1), order_every_s=2.0)
     losses = Losses(machines, load.recorder, lambda machine: lead_to(machine, machines))
     with load.working():
         losses.next()

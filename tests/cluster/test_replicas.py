@@ -17,6 +17,7 @@ from minik8s.cluster.records.cluster import ClusterError, load, save
 from minik8s.cluster.records.requested_settings import reserve_replica, resolve_settings
 from minik8s.cluster.replicas import Replicas
 from minik8s.cluster.startup.progress import StartupProgress
+from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.factories import wanted
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import MINIK8S, Cluster, run
@@ -34,7 +35,7 @@ def cluster() -> Iterator[Cluster]:
             yield made
         finally:
             print(made.logs())
-            made.minik8s("down", "--delete", check=False)
+            stop_cluster(made.directory)
 
 
 def change(cluster: Cluster, *what: str, check: bool = True) -> "subprocess.CompletedProcess[str]":
@@ -50,8 +51,8 @@ def stores(cluster: Cluster) -> list[str]:
 
 def test_all_members_are_exchanged_under_writes_and_nothing_acknowledged_is_lost(cluster: Cluster) -> None:
     api = api_of(cluster.directory)
-    writer = Writer(api)
-    with writer.writing():
+    writer = Writer(api_of(cluster.directory, keep_alive=True))
+    with writer.writing(pause_s=0.02):
         cluster.up("--stores", "3")
         writer.until_more()
         assert stores(cluster) == ["store-0", "store-1", "store-2"]

@@ -34,8 +34,8 @@ class Writer:
         wait_until(lambda: len(self.acknowledged) > count, "writes to go on")
 
     @contextmanager
-    def writing(self) -> Iterator[None]:
-        thread = threading.Thread(target=self.write)
+    def writing(self, pause_s: float = 0) -> Iterator[None]:
+        thread = threading.Thread(target=self.write, kwargs={"pause_s": pause_s})
         thread.start()
         try:
             yield

@@ -14,6 +14,9 @@ from pathlib import Path
 import pytest
 import yaml
 
+from minik8s.cluster.records.cluster import load
+from minik8s.cluster.status import gather
+from minik8s.cluster.teardown import stop_cluster
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, interpreter_of_anyone, run, strays
 from tests.ports import free_port
 from tests.waiting import wait_until
@@ -37,7 +40,13 @@ def small(directory: Path) -> Iterator[Cluster]:
     yield made
     if made.directory.exists():
         print(made.logs())
-        made.minik8s("down", "--delete", check=False)
+        stop_cluster(made.directory)
+
+
+def is_healthy(cluster: Cluster) -> bool:
+    record = load(cluster.directory)
+    assert record
+    return not gather(record, cluster.directory).faults
 
 
 def run_a_pod(cluster: Cluster) -> None:
@@ -78,52 +87,52 @@ def test_data_and_pods_outlive_an_upgrade_down_and_up_and_are_in_a_backup(small:
     small.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
 
 
-def test_status_tells_what_runs_and_what_does_not_and_up_which_port_is_in_use(small: Cluster) -> None:
+def test_status_shows_components_that_recover_and_a_killed_supervisor_leaves_no_process(small: Cluster) -> None:
     small.up(*SMALL)
-    wait_until(lambda: not small.minik8s("status", check=False).returncode, "a cluster that is well")
+    run_a_pod(small)
+    before = small.processes()
+    killed = {name: process for name, process in before.items() if name not in ("supervisor", "runtime-node-0")}
+    for process in killed.values():
+        process.kill(signal.SIGKILL)
+    wait_until(lambda: not any(process.is_alive() for process in killed.values()), "their end")
+    wait_until(lambda: is_healthy(small), "a healthy cluster")
+    after = small.processes()
+    assert all(after[name] != process for name, process in killed.items())
+    pod = small.get("pod", "sleeper")["status"]["containerStatuses"][0]
+    assert pod["restartCount"] == 0, "a kubelet's crash is not its containers'"
     shown = json.loads(small.minik8s("status", "--json").stdout)
     assert [member["term"] > 0 for member in shown["members"]] == [True]
     assert all(component["health"] == "ok" and component["rss_kib"] for component in shown["components"]), shown
     assert shown["nodes"] == [{"name": "node-0", "ready": True}]
     assert "leader" in small.minik8s("status").stdout
-    small.down()
-    stopped = small.minik8s("status", check=False)
-    assert stopped.returncode == 1
-    assert "not running" in stopped.stdout
-    record = json.loads((small.directory / "cluster.json").read_text())
-    with socket.socket() as busy:
-        busy.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        busy.bind(("127.0.0.1", record["ports"]["apiserver-0/rest"]))
-        busy.listen()
-        failed = small.up(check=False)
-    assert failed.returncode == 1
-    assert "apiserver-0" in failed.stdout and failed.stdout.count(f":{record['ports']['apiserver-0/rest']}") == 1
-    assert "stop the program" in failed.stdout
-    shutil.rmtree(small.directory / "store-0")
-    failed = small.up(check=False)
-    assert failed.returncode == 1
-    assert "store-0 has lost its data" in failed.stdout
-    assert not strays(small.directory)
-
-
-def test_what_crashes_comes_back_and_a_killed_supervisor_leaves_no_process(small: Cluster) -> None:
-    small.up(*SMALL)
-    run_a_pod(small)
-    before = small.processes()
-    for name, process in before.items():
-        if name not in ("supervisor", "runtime-node-0"):
-            process.kill(signal.SIGKILL)
-    wait_until(lambda: small.minik8s("status", check=False).returncode == 0, "a well cluster")
-    after = small.processes()
-    assert all(after[name] != process for name, process in before.items() if not name.startswith(("super", "runtime")))
-    pod = small.get("pod", "sleeper")["status"]["containerStatuses"][0]
-    assert pod["restartCount"] == 0, "a kubelet's crash is not its containers'"
 
     small.processes()["supervisor"].kill(signal.SIGKILL)
     wait_until(lambda: not strays(small.directory), f"no process of the cluster: {strays(small.directory)}")
     assert "stopped" in small.down().stdout
+    stopped = small.minik8s("status", check=False)
+    assert stopped.returncode == 1
+    assert "not running" in stopped.stdout
     small.up()
     small.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
+
+
+def test_up_names_a_port_in_use_and_lost_data_and_can_start_from_the_data_that_is_left(small: Cluster) -> None:
+    small.up("--stores", "2", "--apiservers", "1", "--nodes", "0", "--engine", "fake", "--no-cloud")
+    small.down()
+    port = json.loads((small.directory / "cluster.json").read_text())["ports"]["apiserver-0/rest"]
+    with socket.create_server(("127.0.0.1", port)):
+        failed = small.up(check=False)
+    assert failed.returncode == 1
+    assert "apiserver-0" in failed.stdout and failed.stdout.count(f":{port}") == 1
+    assert "stop the program" in failed.stdout
+    assert not strays(small.directory)
+
+    shutil.rmtree(small.directory / "store-0")
+    failed = small.up(check=False)
+    assert failed.returncode == 1
+    assert "store-0 has lost its data" in failed.stdout
+    restarted = small.up("--force-new-cluster", "--gateway-api").stdout
+    assert "the data of store-1" in restarted and "Gateways are served" in restarted
 
 
 def test_ctrl_c_ends_up_half_way_and_a_foreground_cluster(small: Cluster) -> None:
@@ -166,9 +175,10 @@ def test_two_clusters_run_side_by_side_in_one_kubeconfig(directory: Path) -> Non
         clusters[0].down("--delete")
         assert [entry["name"] for entry in yaml.safe_load(config.read_text())["contexts"]] == ["minik8s-two"]
         clusters[1].kubectl("--context", "minik8s-two", "get", "nodes")
+        clusters[1].down("--delete")
     finally:
         for cluster in clusters:
-            cluster.minik8s("down", "--delete", check=False)
+            stop_cluster(cluster.directory)
     assert not config.exists()
 
 
@@ -192,7 +202,7 @@ def test_a_client_with_the_variables_of_env_watches_across_killed_leaders_despit
         assert len(printed) == 2
         assert all("writes went on after" in row for row in printed)
     finally:
-        cluster.minik8s("down", "--delete", check=False)
+        stop_cluster(cluster.directory)
 
 
 def test_a_data_directory_that_cannot_be_written_is_named(directory: Path) -> None:
@@ -266,9 +276,3 @@ def test_it_runs_as_a_user_without_any_right(directory: Path) -> None:
     finally:
         run([*line, "down", *options, "--delete"], environment=environment, check=False, timeout_s=120)
     assert not strays(home)
-
-
-def test_a_start_from_the_data_of_one_machine_accepts_the_other_flags_of_up(small: Cluster) -> None:
-    small.up(*SMALL, "--engine", "fake", "--no-cloud")
-    small.down()
-    assert "Gateways are served" in small.up("--force-new-cluster", "--gateway-api").stdout

@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import http.client
 import re
-import shutil
 import subprocess
 from collections.abc import Mapping
 from functools import partial
@@ -30,6 +29,7 @@ from minik8s.cluster.machines import node_components
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle
 from minik8s.cluster.machines.discovery import JoinCredentials, enroll, read_control_plane_bundle
 from minik8s.cluster.processes.component_locks import locked
+from minik8s.cluster.processes.failures import full_disk
 from minik8s.cluster.processes.process import Process
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.records import deletion, node_record
@@ -46,7 +46,6 @@ from minik8s.wire.etcd import rpc_pb2
 
 _DNS_SLICES = SLICES.replace("namespaces/default", "namespaces/kube-system").replace("%3Dkubernetes", "%3Dkube-dns")
 _NODES = "/api/v1/nodes"
-_FULL_BYTES = 64 << 10
 
 
 class JoinRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,7 +91,7 @@ def join_control_plane(
             Teardown(launch.cluster, directory).run()
             raise
     except BaseException as error:
-        is_full = shutil.disk_usage(directory).free < _FULL_BYTES
+        is_full = bool(full_disk(directory))
         with locked(directory.parent):
             deletion.delete(directory)
         if is_full and isinstance(error, (OSError, StartupError)):
