@@ -13,7 +13,7 @@ import pytest
 
 from minik8s.cluster.processes import supervisor
 from minik8s.cluster.processes.process import Process, find, is_paused
-from minik8s.cluster.processes.supervisor_state import Plan, make_room, replan
+from minik8s.cluster.processes.supervisor_state import Plan, replan
 from minik8s.cluster.teardown import containers, stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
 from tests.waiting import wait_until
@@ -101,9 +101,7 @@ def test_a_supervisor_that_was_paused_beyond_its_timeout_continues(cluster: Clus
 
 @pytest.mark.slow
 def test_a_component_that_cannot_write_its_log_ends_alone(cluster: Cluster) -> None:
-    make_room(cluster.directory)
-    supervisor.log_path(cluster.directory, "failing-1").symlink_to("/dev/full")
-    cluster.start(toys("steady", "failing"))
+    cluster.start(toys("steady", "full"))
     wait_until(lambda: cluster.state and [task.failures > 1 for task in cluster.state.tasks][1:] == [True])
     assert cluster.state.tasks[0].restarts == 0
     assert cluster.state.tasks[0].process.is_alive()

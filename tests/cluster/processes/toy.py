@@ -33,6 +33,9 @@ def command(what: str) -> None:
     elif what == "failing":
         print("minik8s toy: cannot listen on 127.0.0.1:1: in use", file=sys.stderr)
         raise SystemExit(1)
+    elif what == "full":
+        os.dup2(os.open("/dev/full", os.O_WRONLY), 1)
+        print("stays in the buffer")
     elif what == "noisy":
         print("x" * 4096, flush=True)
         signal.pause()
