@@ -16,10 +16,11 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 
 def connect(address: str, files: list[str]) -> grpc.Channel:
     """A channel; with the files of an authority, a certificate and its key it is a TLS one."""
+    options = [("grpc.enable_http_proxy", 0)]
     if not files:
-        return grpc.insecure_channel(address)
+        return grpc.insecure_channel(address, options)
     authority, certificate, key = (Path(file).read_bytes() for file in files)
-    return grpc.secure_channel(address, grpc.ssl_channel_credentials(authority, key, certificate))
+    return grpc.secure_channel(address, grpc.ssl_channel_credentials(authority, key, certificate), options)
 
 
 def call(channel, method, request, response_type):

@@ -4,7 +4,7 @@
     python docs/examples/watch_failover.py &
     minik8s fault kill leader
 
-It ends a second after the election of a new leader, or after 15 seconds without one.
+It ends a second after the election of a new leader, or after 15 seconds without one; an argument sets another limit.
 """
 
 import itertools
@@ -22,7 +22,7 @@ from minik8s.wire.etcd import rpc_pb2 as etcd
 
 PREFIX = f"/examples/{uuid.uuid4()}/".encode()
 PREFIX_END = PREFIX[:-1] + b"0"
-ELECTION_WAIT_S, RETRY_S = 15, 20
+RETRY_S = 20
 
 
 def connect(url: str) -> grpc.Channel:
@@ -77,7 +77,7 @@ def watch(members: list[grpc.Channel], revision: int, numbers: queue.SimpleQueue
             requests.put(None)
 
 
-def main() -> None:
+def main(election_wait_s: float = 15) -> None:
     """Writes 1, 2, 3, … and compares them with the events of the watch."""
     if "ETCDCTL_CACERT" not in os.environ:
         sys.exit('start a cluster, and set its variables first: eval "$(minik8s env)"')
@@ -88,7 +88,7 @@ def main() -> None:
     watcher.start()
     print(f"client: writing and watching at {len(members)} members, in term {start.raft_term}", flush=True)
 
-    written, term, end = [], start.raft_term, time.monotonic() + ELECTION_WAIT_S
+    written, term, end = [], start.raft_term, time.monotonic() + election_wait_s
     while (began := time.monotonic()) < end:
         written.append(len(written) + 1)
         header = write(members, written[-1])
@@ -110,4 +110,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(*map(float, sys.argv[1:]))

@@ -182,6 +182,7 @@ def _channel(url: str, identity: Identity | None) -> grpc.aio.Channel:
     options = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.max_reconnect_backoff_ms", 200)]
     # The least back-off is also how long a connection may take to be made: TLS on a busy machine takes a while.
     options += [("grpc.min_reconnect_backoff_ms", 2000), ("grpc.max_receive_message_length", 64 * 2**20)]
+    options += [("grpc.enable_http_proxy", 0)]
     if identity is None:
         return grpc.aio.insecure_channel(target, options)
     certificate, key, authority = identity.read()
