@@ -8,6 +8,7 @@ import socket
 import stat
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -41,6 +42,20 @@ def small(directory: Path) -> Iterator[Cluster]:
     if made.directory.exists():
         print(made.logs())
         stop_cluster(made.directory)
+
+
+@pytest.fixture(scope="module")
+def replicated() -> Iterator[Cluster]:
+    """A running cluster with three store members, whose context is in the kubeconfig of its home directory."""
+    with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
+        made = Cluster(Path(directory), "one")
+        made.kubeconfig = Path(directory, ".kube/config")
+        try:
+            made.minik8s("up", "--apiservers", "1", "--nodes", "1", "--wait", "240")
+            yield made
+        finally:
+            print(made.logs())
+            stop_cluster(made.directory)
 
 
 def is_healthy(cluster: Cluster) -> bool:
@@ -160,51 +175,6 @@ def test_ctrl_c_ends_up_half_way_and_a_foreground_cluster(small: Cluster) -> Non
     assert not small.kubeconfig.exists()
 
 
-def test_two_clusters_run_side_by_side_in_one_kubeconfig(directory: Path) -> None:
-    clusters = [Cluster(directory, name) for name in ("one", "two")]
-    config = directory / ".kube/config"
-    try:
-        for cluster in clusters:
-            cluster.minik8s("up", *SMALL)
-            cluster.kubeconfig = config
-        contexts = [entry["name"] for entry in yaml.safe_load(config.read_text())["contexts"]]
-        assert contexts == ["minik8s-one", "minik8s-two"]
-        clusters[0].kubectl("--context", "minik8s-one", "create", "-f", "-", stdin=CONFIG_MAP)
-        absent = clusters[0].kubectl("--context", "minik8s-two", "get", "configmap", "kept", check=False)
-        assert "NotFound" in absent
-        clusters[0].down("--delete")
-        assert [entry["name"] for entry in yaml.safe_load(config.read_text())["contexts"]] == ["minik8s-two"]
-        clusters[1].kubectl("--context", "minik8s-two", "get", "nodes")
-        clusters[1].down("--delete")
-    finally:
-        for cluster in clusters:
-            stop_cluster(cluster.directory)
-    assert not config.exists()
-
-
-def test_a_client_with_the_variables_of_env_watches_across_killed_leaders_despite_a_proxy(directory: Path) -> None:
-    cluster = Cluster(directory, "ha")
-    cluster.environment["https_proxy"] = f"http://127.0.0.1:{free_port()}"
-    try:
-        cluster.up("--apiservers", "1", "--nodes", "0")
-        variables = json.loads(cluster.minik8s("env", "--json").stdout)
-        components = json.loads(cluster.minik8s("status", "--json", check=False).stdout)["components"]
-        ports = [f"127.0.0.1:{each['grpc_port']}" for each in components if each["grpc_port"]]
-        assert ports == [variables["MINIK8S_GRPC_ENDPOINT"]]
-        assert cluster.minik8s("store member list").stdout.count("started, store-") == 3
-        line = [sys.executable, str(ROOT / "docs/examples/watch_failover.py")]
-        with subprocess.Popen(line, env=cluster.environment | variables, stdout=subprocess.PIPE, text=True) as client:
-            assert client.stdout is not None
-            assert "writing and watching" in client.stdout.readline()
-            printed = cluster.minik8s("fault kill leader", "--times", "2").stdout.splitlines()
-            assert "once and in order, across the failover" in client.stdout.read()
-        assert client.returncode == 0
-        assert len(printed) == 2
-        assert all("writes went on after" in row for row in printed)
-    finally:
-        stop_cluster(cluster.directory)
-
-
 def test_a_data_directory_that_cannot_be_written_is_named(directory: Path) -> None:
     (directory / "file").write_text("")
     failed = Cluster(directory / "file").up(*SMALL, check=False)
@@ -276,3 +246,42 @@ def test_it_runs_as_a_user_without_any_right(directory: Path) -> None:
     finally:
         run([*line, "down", *options, "--delete"], environment=environment, check=False, timeout_s=120)
     assert not strays(home)
+
+
+def test_a_client_with_the_variables_of_env_watches_across_killed_leaders_despite_a_proxy(
+    replicated: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(replicated.environment, "https_proxy", f"http://127.0.0.1:{free_port()}")
+    variables = json.loads(replicated.minik8s("env", "--json").stdout)
+    components = json.loads(replicated.minik8s("status", "--json", check=False).stdout)["components"]
+    ports = [f"127.0.0.1:{each['grpc_port']}" for each in components if each["grpc_port"]]
+    assert ports == [variables["MINIK8S_GRPC_ENDPOINT"]]
+    assert replicated.minik8s("store member list").stdout.count("started, store-") == 3
+    line = [sys.executable, str(ROOT / "docs/examples/watch_failover.py"), "120"]
+    with subprocess.Popen(line, env=replicated.environment | variables, stdout=subprocess.PIPE, text=True) as client:
+        assert client.stdout is not None
+        assert "writing and watching" in client.stdout.readline()
+        printed = replicated.minik8s("fault kill leader", "--times", "2").stdout.splitlines()
+        assert "once and in order, across the failover" in client.stdout.read()
+    assert client.returncode == 0
+    assert len(printed) == 2
+    assert all("writes went on after" in row for row in printed)
+
+
+def test_two_clusters_run_side_by_side_in_one_kubeconfig(replicated: Cluster) -> None:
+    def contexts() -> list[str]:
+        return [entry["name"] for entry in yaml.safe_load(replicated.kubeconfig.read_text())["contexts"]]
+
+    other = Cluster(replicated.data_directory, "two")
+    try:
+        other.minik8s("up", *SMALL, "--wait", "240")
+        assert contexts() == ["minik8s-one", "minik8s-two"]
+        assert "minik8s-one is not the current context" in replicated.minik8s("env").stdout
+        replicated.kubectl("--context", "minik8s-two", "create", "-f", "-", stdin=CONFIG_MAP)
+        assert "NotFound" in replicated.kubectl("--context", "minik8s-one", "get", "configmap", "kept", check=False)
+        other.down("--delete")
+        assert contexts() == ["minik8s-one"]
+    finally:
+        stop_cluster(other.directory)
+    replicated.kubectl("config", "use-context", "minik8s-one")
+    replicated.kubectl("get", "nodes")
