@@ -34,7 +34,8 @@ if TYPE_CHECKING:
 _GROUPS = {
     "Name and files": ("--name", "--kubeconfig", "--data-dir"),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
-    "Pods and APIs": ("--engine", "--ip-families", "--kubernetes-version", "--gateway-api", "--no-cloud"),
+    "Pods": ("--engine", "--pod-lifecycle", "--ip-families"),
+    "APIs and controllers": ("--kubernetes-version", "--gateway-api", "--no-cloud"),
     "Testing": ("--fault-injection", "--history-limit"),
     "Your operator": ("--install", "--values", "--deployment", "--host-network"),
     "Several machines": ("--advertise-address", "--control-plane-endpoint", "--force-new-cluster"),
