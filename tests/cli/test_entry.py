@@ -15,3 +15,11 @@ def test_kubectl_reads_and_prints_utf8_in_any_locale(tmp_path: Path) -> None:
     kubectl = [Path(sys.executable).with_name("minik8s"), "kubectl", "--kubeconfig", config, "config"]
     subprocess.run([*kubectl, "set-context", "zoë".encode()], env=environment, check=True)
     assert subprocess.check_output([*kubectl, "get-contexts", "-o", "name"], env=environment) == "zoë\n".encode()
+
+
+@pytest.mark.slow
+def test_ctrl_c_during_the_imports_prints_no_traceback(tmp_path: Path) -> None:
+    (tmp_path / "click.py").write_text("raise KeyboardInterrupt")
+    line = [Path(sys.executable).with_name("minik8s"), "status"]
+    done = subprocess.run(line, env=os.environ | {"PYTHONPATH": str(tmp_path)}, capture_output=True, text=True)
+    assert (done.returncode, done.stderr.strip()) == (1, "Aborted!")

@@ -10,6 +10,13 @@ def run() -> None:
     """Runs one command line."""
     if message := unsupported_platform():
         sys.exit(message)
+    try:
+        _run()
+    except KeyboardInterrupt:  # during the imports, before the command handles it
+        sys.exit("\nAborted!")
+
+
+def _run() -> None:
     if sys.argv[1:2] == ["kubectl"]:
         if sys.getfilesystemencoding() != "utf-8" and not sys.flags.utf8_mode:
             # As with kubectl, arguments and output are UTF-8 in every locale.
