@@ -180,7 +180,11 @@ async def test_requests_take_turns_among_endpoints():
 )
 @scenario
 async def test_failures_are_told(request_: bytes, status: int, text: str):
-    mute = await asyncio.start_server(lambda reader, writer: None, "127.79.1.8", 0)
+    async def stay_silent(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read()
+        writer.close()
+
+    mute = await asyncio.start_server(stay_silent, "127.79.1.8", 0)
     silent = Endpoint(*mute.sockets[0].getsockname())
     rules = ingress(("h", "/", "web"), ("h", "/none", "none"), ("h", "/dead", "dead"))
     hasty = ingress(("h", "/mute", "mute"), annotations={NGINX + "proxy-read-timeout": "1"})
