@@ -30,19 +30,22 @@ class LayerEntry(tarfile.TarInfo):
     """A tar entry that rejects harmful headers, such as ones that are too large to read into memory."""
 
     @classmethod
-    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+    def fromtarfile(cls, tar: tarfile.TarFile) -> Self:
         try:
-            entry = super().frombuf(buf, encoding, errors)
+            return super().fromtarfile(tar)
         except tarfile.InvalidHeaderError as error:  # type: ignore[attr-defined]
             raise ValueError(str(error)) from error
-        if entry.type in _LONG_HEADERS and entry.size > HEADER_BYTES_MAX:
+
+    def _proc_member(self, tar: tarfile.TarFile) -> Self:
+        """The hook that tarfile offers to subclasses. Unlike `frombuf`, every Python calls it for every header."""
+        if self.type in _LONG_HEADERS and self.size > HEADER_BYTES_MAX:
             raise ValueError(f"a header of more than {HEADER_BYTES_MAX} bytes")
-        if entry.size < 0:
+        if self.size < 0:
             raise ValueError("a negative size")
-        if entry.type == tarfile.XGLTYPE:
+        if self.type == tarfile.XGLTYPE:
             # As with containerd, global headers are ignored; otherwise their attributes would apply to all files.
-            entry.type = _IGNORED
-        return entry
+            self.type = _IGNORED
+        return super()._proc_member(tar)  # type: ignore[misc]
 
 
 class LayerStream:
