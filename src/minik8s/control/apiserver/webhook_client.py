@@ -8,6 +8,7 @@ are not followed, so that a webhook cannot direct requests to other servers. Pro
 import asyncio
 import base64
 import binascii
+import builtins
 import posixpath
 import random
 import ssl
@@ -52,7 +53,7 @@ class ServiceReader(Protocol):
         """Returns an object from the watch cache."""
         ...
 
-    async def list(self, plural: str, namespace: str = "") -> list[Document]:
+    async def list(self, plural: str, namespace: str = "") -> builtins.list[Document]:
         """Returns the objects of a namespace from the watch cache."""
         ...
 

@@ -6,6 +6,7 @@ A directory is created under a temporary name, which begins with a dot, so every
 hash of the requested name: a repeated request gets the same one.
 """
 
+import builtins
 import contextlib
 import json
 import os
@@ -51,7 +52,7 @@ class VolumeStore:
         except (FileNotFoundError, NotADirectoryError):
             return None
 
-    def list(self) -> list[StoredVolume]:
+    def list(self) -> builtins.list[StoredVolume]:
         """Returns all volumes, sorted by id."""
         ids = sorted(path.name for path in self._root.iterdir()) if self._root.exists() else []
         return [volume for id_ in ids if not id_.startswith(".") and (volume := self.get(id_))]

@@ -5,6 +5,7 @@ the current state. `stored` may be outdated by a moment: for writes that are gua
 and `list` read the watch cache, where upstream uses an informer: LimitRanges, classes, defaults.
 """
 
+import builtins
 from collections.abc import Mapping, Sequence
 
 import msgspec
@@ -55,7 +56,7 @@ class ObjectReader:
         entry = self._cache.kind(self._resources[plural]).entries.get(f"{namespace}/{name}" if namespace else name)
         return entry.labels if entry else {}
 
-    async def list(self, plural: str, namespace: str = "") -> list[Document]:
+    async def list(self, plural: str, namespace: str = "") -> builtins.list[Document]:
         """Returns the objects of a kind in the watch cache, in one namespace or in all."""
         kind = self._cache.kind(self._resources[plural])
         if not kind.entries:  # The usual case for kinds that every write lists: quotas, LimitRanges, default classes.

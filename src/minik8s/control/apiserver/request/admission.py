@@ -1,5 +1,6 @@
 """The interface of admission plugins, and the attributes of a request that they receive."""
 
+import builtins
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Protocol
@@ -39,7 +40,7 @@ class AdmissionReader(Protocol):
         """Returns slightly outdated labels of an object; empty if it does not exist."""
         ...
 
-    async def list(self, plural: str, namespace: str = "") -> list[Document]:
+    async def list(self, plural: str, namespace: str = "") -> builtins.list[Document]:
         """Returns the objects of a kind, slightly outdated, in one namespace or in all."""
         ...
 

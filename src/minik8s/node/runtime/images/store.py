@@ -5,6 +5,7 @@ directory.
 """
 
 import asyncio
+import builtins
 import contextlib
 import itertools
 import os
@@ -93,7 +94,7 @@ class ImageStore:
             message = f'failed to pull and unpack image "{reference}": {fault.message}'
             raise RuntimeFault(fault.code, message) from fault
 
-    async def load(self, source: Path | BinaryIO, name: str = "") -> list[Image]:
+    async def load(self, source: Path | BinaryIO, name: str = "") -> builtins.list[Image]:
         """Loads all images of an archive. `name` is for an archive with one image without a name."""
         images = []
         async with self._adding() as scratch, open_archive(source, scratch) as archive:
