@@ -12,6 +12,7 @@ from minik8s.cluster.faults import clock_skip
 from minik8s.cluster.records.cluster import Cluster, ClusterError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.shielded import shielded
 from minik8s.timeline.build import timeline as build
 from minik8s.timeline.collect import read
 from minik8s.timeline.document import Timeline
@@ -51,7 +52,7 @@ class Recorder:
 
     async def timeline(self) -> LiveTimeline:
         """Return the live timeline, once the cluster has responded."""
-        return await asyncio.shield(self._current)
+        return await shielded(self._current)
 
     async def run(self) -> None:
         """Record until cancelled. A timeline that has grown too long is replaced by one that begins later."""

@@ -15,6 +15,7 @@ from minik8s.kit.rpc.methods import Method
 from minik8s.kit.rpc.protobuf import path_of, resolving, unary
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.kit.time.shielded import shielded
 from minik8s.node.disks.errors import CsiError
 from minik8s.wire.csi import csi_pb2, registration_pb2
 from minik8s.wire.devices import dra_pb2
@@ -56,7 +57,7 @@ def _answering(method: Callable[[Any], Any], lock: asyncio.Lock) -> Callable[[An
 
     async def answer(request: Any) -> Any:
         try:
-            return await asyncio.shield(asyncio.ensure_future(run(request)))
+            return await shielded(asyncio.ensure_future(run(request)))
         except CsiError as refusal:
             raise RpcError(StatusCode[refusal.code], refusal.message) from refusal
         except OSError as error:

@@ -16,6 +16,7 @@ from typing import Any
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.kit.time.shielded import shielded
 from minik8s.node.runtime import cdi
 from minik8s.node.runtime.container import Container
 from minik8s.node.runtime.engines.engine import Engine
@@ -157,10 +158,8 @@ class RuntimeService:
         sandbox = Sandbox(record)
         self._all.add_sandbox(sandbox)
         sandbox.starting = asyncio.ensure_future(self._engine.start_sandbox(record, config))
-        # If the caller disconnects, no other code reads the result, and asyncio would log a failure with a traceback.
-        sandbox.starting.add_done_callback(lambda starting: starting.cancelled() or starting.exception())
         try:
-            addresses = await asyncio.shield(sandbox.starting)
+            addresses = await shielded(sandbox.starting)
         except (OSError, RuntimeFault):
             if await self._take_down(sandbox):
                 await self.remove_pod_sandbox(cri.RemovePodSandboxRequest(pod_sandbox_id=record.id))

@@ -10,6 +10,8 @@ import functools
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
+from minik8s.kit.time.shielded import shielded
+
 T = TypeVar("T")
 
 _KEYS_KEPT_MAX = 1000
@@ -28,7 +30,7 @@ class CoalescedRead(Generic[T]):
         if self._next is None:
             self._next = asyncio.ensure_future(self._run(self._running))
             self._next.add_done_callback(_seen)
-        return await asyncio.shield(self._next)
+        return await shielded(self._next)
 
     async def _run(self, before: asyncio.Future[T] | None) -> T:
         if before and not before.done():

@@ -6,6 +6,7 @@ from collections import deque
 
 from h2 import events
 
+from minik8s.kit.time.shielded import shielded
 from minik8s.node.ingress.backend_call import BackendRequest
 from minik8s.node.ingress.connection import IDLE_S, BackendAddress, ConnectTimeout, OnClose, open_connection
 from minik8s.node.ingress.exchange import NotProcessed, ProxyResponse
@@ -36,7 +37,7 @@ class Http2Client:
             if address not in self._opening:  # Simultaneous requests share a new connection.
                 self._opening[address] = asyncio.get_running_loop().create_task(self._open(address, timeout_s))
                 self._opening[address].add_done_callback(functools.partial(self._opened, address))
-            await asyncio.shield(self._opening[address])
+            await shielded(self._opening[address])
         return stream
 
     def close(self) -> None:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterator
 from minik8s.kit.linux import system_calls
 from minik8s.kit.process import kernel
 from minik8s.kit.process.log import get_logger
+from minik8s.kit.time.shielded import shielded
 from minik8s.node.ingress.nginx.configuration import NginxConfiguration, with_files
 
 log = get_logger(__name__)
@@ -86,7 +87,7 @@ class NginxProcess:
         self._tasks[process] = asyncio.create_task(self._follow(process, directory, ready))
         try:
             async with asyncio.timeout(_START_S):
-                await asyncio.shield(ready)
+                await shielded(ready)
         except BaseException:
             _signal(process, signal.SIGTERM)
             raise

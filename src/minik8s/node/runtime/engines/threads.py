@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
+from minik8s.kit.time.shielded import shielded
+
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -15,7 +17,7 @@ async def complete(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) 
     """
     work = asyncio.ensure_future(asyncio.to_thread(function, *args, **kwargs))
     try:
-        return await asyncio.shield(work)
+        return await shielded(work)
     except asyncio.CancelledError:
         await asyncio.wait([work])
         if not work.cancelled():

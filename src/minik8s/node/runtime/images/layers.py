@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
+from minik8s.kit.time.shielded import shielded
 from minik8s.node.runtime.images.content import ImageContent
 from minik8s.node.runtime.images.layer import unpack
 from minik8s.node.runtime.images.limits import ImageLimits
@@ -98,7 +99,7 @@ class LayerFetcher:
         call = partial(unpack, packed, tree, below, diff_id, cancelled, limits=self._limits)
         work = asyncio.get_running_loop().run_in_executor(self._unpackers, call)
         try:
-            await asyncio.shield(work)
+            await shielded(work)
         except asyncio.CancelledError:
             cancelled.set()
             await asyncio.wait([work])
