@@ -1,6 +1,6 @@
 """What a release offered is there in every later one: commands, flags, and the public Python API.
 
-`surface-1.txt` and `modules-1.txt` list what the first release had, `surface-2.txt` what the second one had: modules,
+`surface-N.txt` lists what the Nth release had, and `modules-1.txt` the modules of the first one: modules,
 classes, functions, their arguments, and the methods and attributes of classes. Old names of all of these may stand for
 new ones (minik8s.old_names). A corrected wrong result is no break; a missing name or argument is.
 """
