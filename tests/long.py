@@ -1,0 +1,35 @@
+"""Which tests are in `scripts/test --long`, so that `scripts/test` takes at most ten minutes on two cores."""
+
+import pytest
+
+LONG = (
+    # Fault runs.
+    "tests/chaos/",
+    "tests/cluster/test_replicas.py",
+    "tests/cluster/test_standby.py",
+    "tests/e2e/test_lifecycle.py",
+    "tests/e2e/test_docs.py::test_every_proof_of_the_demonstration_holds",
+    "tests/testing/test_plugin.py",
+    # Several machines, and clusters that run images.
+    "tests/cluster/test_control_plane_membership.py",
+    "tests/e2e/test_machines.py",
+    "tests/e2e/test_containers.py",
+    "tests/e2e/test_dual_stack.py",
+    "tests/e2e/test_images.py",
+    "tests/e2e/test_rootless.py",
+    "tests/conformance/containerd/",
+    # Whole sweeps, and all situations of `minik8s why`.
+    "tests/sweep/",
+    "tests/install/",
+    "tests/why/",
+    # Browsers and benchmarks.
+    "tests/ui/",
+    "tests/bench/",
+)
+"""Of the tests whose ID begins with one of these, those marked `slow` are long."""
+
+
+def mark_long_tests(items: list[pytest.Item]) -> None:
+    for item in items:
+        if item.nodeid.startswith(LONG) and item.get_closest_marker("slow"):
+            item.add_marker(pytest.mark.long)
