@@ -175,7 +175,7 @@ OF_NODES = (
     (
         situation("request", WEB, "left for the pod's request of 900", CONDITIONAL,
                   "uncordon node-0 node-1", deployment(container=", resources: {requests: {cpu: 900}}")),
-        situation("daemon-set", "daemonset/agent", "left for the pod's request of 921600Mi", CONDITIONAL,
+        situation("daemon-set", "daemonset/agent", "left for the pod's request of 921600Mi", ADVICE,
                   workload("DaemonSet", "agent", container=", resources: {requests: {memory: 900Gi}}")),
     ),
 )

@@ -254,6 +254,8 @@ def _fix(pod: Document, template: PodTemplate, plan: _Plan, objects: ClusterObje
         return template.scale(count) if 0 < count < template.owner["spec"].get("replicas", 0) else None
     whole = None
     if edits := [edit for step in plan.remedies for edit in step.edits]:
+        if template.kind == "DaemonSet" and any("resources" in edit.path for edit in edits):
+            return None  # What this node has left can be too much for the others.
         whole = template.change(edits, pod)
         if whole is None:
             return None
