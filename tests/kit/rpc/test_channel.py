@@ -172,3 +172,14 @@ def test_many_clients_of_a_process_connect_in_turn():
             await asyncio.gather(*(channel.close() for channel in channels))
 
     asyncio.run(main())
+
+
+def test_a_channel_that_was_closed_as_it_began_to_connect_connects_again():
+    async def scenario(connected, _):
+        channel = Channel(connected.address)
+        channel.connect()
+        await channel.close()
+        assert await channel.call(SERVICE + "Echo", b"hello", timeout_s=60) == b"hello"
+        await channel.close()
+
+    run(scenario)

@@ -106,12 +106,14 @@ class Channel:
 
     def connect(self) -> "asyncio.Task[None] | None":
         """Starts to connect if there is no connection attempt yet. Returns None during the back-off after a failure."""
+        if self._attempt and self._attempt.done():
+            self._attempt = None  # An attempt that is cancelled before it starts does not remove itself.
         if self._attempt is None and asyncio.get_running_loop().time() >= self._rests_until_s:
             self._attempt = asyncio.create_task(self._connect())
         return self._attempt
 
     async def close(self) -> None:
-        """Closes all connections; running calls fail."""
+        """Closes all connections; running calls fail. A later call connects again."""
         if self._attempt:
             self._attempt.cancel()
             await asyncio.wait([self._attempt])
