@@ -6,11 +6,14 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager
 
 import pytest
+from h2.settings import SettingCodes
 
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.frame_reader import FrameReader
 from minik8s.kit.rpc.header_cache import HeaderDecoder, literal
 from minik8s.node.ingress.backends import Endpoint
+from minik8s.node.ingress.connection import BackendAddress
+from minik8s.node.ingress.http2.client import Http2Client
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.peers import OK, backend, connection, exchange, forwarding, head, request
 from tests.node.ingress.programs import EVERYTHING, IP, program, proxying
@@ -210,3 +213,19 @@ async def test_a_backend_without_a_valid_response_is_reported(respond: Callable[
     timeout_s = 0.05 if status == b"504" else 20
     async with h2_backend(respond) as endpoint, forwarding(endpoint, protocol="H2C", read_timeout_s=timeout_s) as port:
         assert (await exchange(port, request()))[9:12] == status
+
+
+@scenario
+async def test_a_request_opens_another_connection_if_the_one_that_has_just_opened_is_full():
+    async def handle(reader, writer):
+        writer.write(frames.settings({SettingCodes.MAX_CONCURRENT_STREAMS: 1}))
+        await reader.read()
+
+    async with backend(handle) as endpoint:
+        address = BackendAddress(endpoint.ip, endpoint.port, None, "", None)
+        with contextlib.closing(Http2Client()) as client:
+            first = asyncio.create_task(client.connect(address, 60))
+            while not client.reuse(address) and not first.done():  # Takes the only stream before `first` resumes.
+                await asyncio.sleep(0)
+            assert await client.connect(address, 60) is not await first
+            assert client.reuse(address) is None

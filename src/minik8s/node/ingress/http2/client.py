@@ -34,10 +34,11 @@ class Http2Client:
     async def connect(self, address: BackendAddress, timeout_s: float) -> "ResponseStream":
         """Returns a stream as `reuse` does, and opens a connection if necessary. Raises NotProcessed."""
         while not (stream := self.reuse(address)):
-            if address not in self._opening:  # Simultaneous requests share a new connection.
-                self._opening[address] = asyncio.get_running_loop().create_task(self._open(address, timeout_s))
-                self._opening[address].add_done_callback(functools.partial(self._opened, address))
-            await shielded(self._opening[address])
+            opening = self._opening.get(address)  # Simultaneous requests share a new connection.
+            if opening is None or opening.done():  # Waiting for a finished task would block the event loop.
+                opening = self._opening[address] = asyncio.create_task(self._open(address, timeout_s))
+                opening.add_done_callback(functools.partial(self._opened, address))
+            await shielded(opening)
         return stream
 
     def close(self) -> None:
@@ -63,7 +64,8 @@ class Http2Client:
         self._connections.setdefault(address, []).append(connection)
 
     def _opened(self, address: BackendAddress, opening: asyncio.Task[None]) -> None:
-        del self._opening[address]
+        if self._opening.get(address) is opening:
+            del self._opening[address]
         if not opening.cancelled():
             opening.exception()  # Marks it as retrieved: the requests may have been cancelled.
 
