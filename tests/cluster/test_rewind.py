@@ -1,6 +1,7 @@
 """What has to be written for objects to be again what they were."""
 
 from minik8s.cluster.rewind import changes, is_kept
+from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 
 
@@ -21,3 +22,8 @@ def test_what_describes_running_components_stays() -> None:
     assert is_kept(KeyValue(key=b"/registry/pods/kube-system/etcd-node-0", value=mirror))
     assert is_kept(KeyValue(key=b"/registry/minions/node-0", value=b"{}"))
     assert not is_kept(KeyValue(key=b"/registry/pods/default/web", value=b"{}"))
+
+
+def test_the_write_fence_is_kept() -> None:
+    """Without the key, a write that was stopped by the first fence could succeed after all."""
+    assert is_kept(KeyValue(key=FENCE_KEY, value=b"0"))

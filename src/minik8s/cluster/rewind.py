@@ -12,7 +12,10 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 
 ROOT, END = b"/registry/", b"/registry0"
-KEPT = tuple(ROOT + name for name in (b"minions/", b"csinodes/", b"leases/", b"events/", b"masterleases/", b"compact"))
+KEPT = tuple(
+    ROOT + name
+    for name in (b"minions/", b"csinodes/", b"leases/", b"events/", b"masterleases/", b"compact", b"write_fence")
+)
 _TIMEOUT_S = 60.0
 """How long the store may take for a response: many clusters of tests can share a busy machine."""
 _PODS, _MIRROR = ROOT + b"pods/", b'"kubernetes.io/config.mirror":'
