@@ -9,7 +9,7 @@ import click
 from minik8s.cli.options.autoscaling import autoscaling_flags
 from minik8s.cli.options.client import client_flags, connect
 from minik8s.cli.options.component import component, leader_flags
-from minik8s.cli.options.values import DURATION, FILE, POSITIVE_DURATION, pairs
+from minik8s.cli.options.values import DURATION, FILE, POSITIVE_DURATION, directories
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -193,7 +193,7 @@ def command(
     if local_disks_dir and os.geteuid() == 0:
         from minik8s.cli.disks import DisksOfCluster
 
-        kubelets = {node: Path(place) for node, place in pairs("--local-kubelets", local_kubelets).items()}
+        kubelets = directories("--local-kubelets", local_kubelets)
         disks = DisksOfCluster(local_disks_dir, kubelets, transport)
     config = Config(
         workers=concurrent_syncs,

@@ -1,12 +1,21 @@
 """Values of flags as people write them, and faults as one line."""
 
 from http.client import HTTPException
+from pathlib import Path
 
 import click
 import pytest
 from click.testing import CliRunner
 
-from minik8s.cli.options.values import DURATION, POSITIVE_DURATION, SECONDS, addresses, errors_as_messages, pairs
+from minik8s.cli.options.values import (
+    DURATION,
+    POSITIVE_DURATION,
+    SECONDS,
+    addresses,
+    directories,
+    errors_as_messages,
+    pairs,
+)
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("15s", 15), ("500ms", 0.5), ("1m30s", 90), ("1.5h", 5400), (2, 2)])
@@ -66,3 +75,7 @@ def test_a_node_has_one_address_of_each_ip_family():
     ):
         with pytest.raises(click.UsageError, match=message):
             addresses("--a", text)
+
+
+def test_a_directory_in_a_list_may_contain_commas() -> None:
+    assert directories("--x", "a=/d (1), x/a,b=/d,e/b") == {"a": Path("/d (1), x/a"), "b": Path("/d,e/b")}

@@ -126,6 +126,12 @@ def pairs(flag: str, text: str, *, has_empty_values: bool = False) -> dict[str, 
     return {name: value for name, _, value in parts}
 
 
+def directories(flag: str, text: str) -> dict[str, Path]:
+    """Parses NAME=DIR[,NAME=DIR…]. A comma that no NAME= follows is part of a path. Raises click.BadParameter."""
+    escaped = re.sub(r",(?![^,/=]+=|$)", "\0", text)
+    return {name: Path(path.replace("\0", ",")) for name, path in pairs(flag, escaped).items()}
+
+
 def addresses(flag: str, text: str) -> dict[str, tuple[str, ...]]:
     """Parses the value of a flag with the format NAME=IP[,NAME=IP…], in which a name may have an address of each IP
     family. Raises click.UsageError."""
