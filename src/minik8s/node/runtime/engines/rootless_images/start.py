@@ -17,6 +17,7 @@ import signal
 import socket
 import stat
 import sys
+import warnings  # noqa: F401 (os.execvpe imports it, which would happen within the image)
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
