@@ -1,4 +1,4 @@
-"""Distributes the tests over one process for each core (`scripts/test`), and orders them.
+"""Distributes the tests over the processes of `scripts/test`, and orders them.
 
 Files with slow tests come first, so that quick tests fill up the end. Tests that share a cluster or a server run in the
 same process, as its start takes longer than most tests.

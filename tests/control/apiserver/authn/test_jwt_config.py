@@ -100,7 +100,7 @@ def extra(*keys):
     ],
 )
 def test_a_configuration_that_is_wrong_is_refused_in_upstream_s_words(place, value, words):
-    with pytest.raises(ValueError) as caught:  # noqa: PT011: the words follow
+    with pytest.raises(ValueError) as caught:
         jwt_config.of_document(with_value(place, value))
     assert words in str(caught.value)
 
