@@ -351,3 +351,22 @@ def test_the_writes_of_a_script_count_although_no_step_came_before_them() -> Non
     runs = [RunOutcome(start_requests=[CREATE, read], requests=[CREATE]), RunOutcome(start_requests=[CREATE, CREATE])]
     assert usual_writes(runs) == "about 2 writes"
     assert usual_writes([RunOutcome(requests=[CREATE])]) == "1 write"
+
+
+@pytest.mark.parametrize(("scripts", "is_complete"), [(frozenset(), False), (frozenset({0}), True)])
+def test_an_operator_that_ignores_the_manifests_is_not_green(scripts: frozenset[int], is_complete: bool) -> None:
+    pool: Any = InstantPool(lambda *_: replace(outcome(), start_requests=[CREATE], requests=[], ended=scripts))
+    result = Sweep(Scenario([], [], manifests=[Path("web.yaml")])).run_with(pool)
+    assert (result.disturbances, result.is_complete) == (PLANNED, is_complete)
+
+
+def test_changed_fields_do_not_count_as_writes_of_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    change = parse("changed:websites.example.com:default/web:spec.replicas=2")
+    monkeypatch.setattr("minik8s.sweep.sweep.plan_all", lambda undisturbed: [change])
+    result = swept(lambda *_: replace(outcome(), requests=[]))
+    assert [each.reason for each in result.not_tried] == ["the program changes no object"]
+
+
+def test_a_shard_without_disturbances_is_not_green() -> None:
+    results = [swept(lambda *_: outcome(), only=[SLOW], shard=Shard(number, 2)) for number in (1, 2)]
+    assert sorted((each.disturbances, each.is_complete) for each in results) == [(0, False), (1, True)]

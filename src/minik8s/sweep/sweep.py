@@ -13,7 +13,7 @@ from time import monotonic
 
 from minik8s.sweep import kept_runs
 from minik8s.sweep.disturbances.classes import likeliest_first, plan_all
-from minik8s.sweep.disturbances.disturbance import Disturbance, moments
+from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, moments
 from minik8s.sweep.disturbances.injection import UndisturbedRuns
 from minik8s.sweep.disturbing import Disturbing
 from minik8s.sweep.learning import Learned, Learning
@@ -136,7 +136,7 @@ class Sweep:
             if not (self.result.planned or self.result.findings):
                 raise
             if isinstance(error, Exception):
-                with suppress(OSError):  # Nobody may read the lines any more.
+                with suppress(OSError):  # The output may be closed.
                     self._report(traceback.format_exc())
             if self._is_over:  # Only the deletion of the clusters was disturbed.
                 return
@@ -181,7 +181,10 @@ class Sweep:
         if self.budget_s < inf:
             planned = likeliest_first(planned)
         known = [each for each in self.first if each in planned]
-        return [each for each in dict.fromkeys([*known, *planned]) if self.shard.has(each)]
+        own = [each for each in dict.fromkeys([*known, *planned]) if self.shard.has(each)]
+        if planned and not own:
+            self.result.not_tried.append(NotTried("all disturbances", "all belong to other shards: use fewer shards"))
+        return own
 
     def _possible(self, pool: ClusterPool, learned: Learned) -> list[Disturbance]:
         """Return the disturbances of the requested kinds for what the undisturbed runs have in common."""
@@ -200,8 +203,12 @@ class Sweep:
                 "use fewer clusters, such as --clusters 2"
             )
         chosen = [each for each in planned if not self.kinds or each.kind in self.kinds]
-        if not any(each.moment.verb != "watch" for each in planned):
+        own = [each.moment for each in planned if each.moment.verb != "watch" and each.kind != CHANGED]
+        if not own:
             self.result.not_tried.append(NotTried("disturbances of writes", "the program changes no object"))
+        elif self.scenario.manifests and not learned.baseline.scripts and all(each.is_at_start for each in own):
+            text = "the program changes objects only at its start, and does not react to the manifests"
+            self.result.not_tried.append(NotTried("disturbances of later writes", text))
         elif not chosen:
             self.result.not_tried.append(NotTried("all disturbances", "none of these kinds applies to the program"))
         return chosen
