@@ -13,6 +13,7 @@ from minik8s.sweep.sweep import Sweep
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.results import NotTried, SweepResult
 from minik8s.testing import sweep
+from minik8s.testing.cluster_handle import KubectlError
 
 FOUND = Finding(None, [Difference("crashed", actual="1")], [], 3, 3)
 
@@ -60,3 +61,26 @@ def test_a_test_fails_if_its_sweep_has_not_tried_everything(monkeypatch: pytest.
 
     with pytest.raises(AssertionError, match="the store is busy"):
         test_it()  # type: ignore[call-arg]
+
+
+def test_an_error_of_kubectl_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def run(sweep: Sweep) -> None:
+        raise KubectlError("expected string, got 20481024")
+
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setattr(Sweep, "run", run)
+    monkeypatch.chdir(tmp_path)
+    Path("a.yaml").write_text("{apiVersion: v1, kind: Secret, metadata: {name: a}, stringData: {pin: 20481024}}")
+    output = CliRunner().invoke(command, ["--given", "a.yaml", "--", "true"]).output
+    assert "expected string, got [hidden" in output
+
+
+@pytest.mark.parametrize("flags", [[], ["--install", "deploy"]])
+def test_a_patch_among_the_manifests_is_an_error(
+    flags: list[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("deploy").mkdir()
+    Path("deploy/a.yaml").write_text("apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}\nspec: {replicas: 2}")
+    with pytest.raises(click.ClickException, match="deploy: a field of the manifests is missing"):
+        command.main(flags, standalone_mode=False)

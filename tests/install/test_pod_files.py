@@ -30,3 +30,9 @@ def test_a_mounted_path_is_replaced_by_its_place(text: str, expected: str) -> No
 def test_only_the_switch_of_the_leader_election_is_changed() -> None:
     command = ["--leader-elect", "--leader-elect-lease-duration=1s"]
     assert without_leader_election(command) == ["--leader-elect=false", command[1]]
+
+
+def test_a_mount_path_has_no_steps_upwards() -> None:
+    container = Container(name="a", volumeMounts=[VolumeMount(name="a", mountPath="/tmp/../../etc/a")])
+    pod = Pod(spec=PodSpec(containers=[container], volumes=[Volume(name="a")]))
+    assert mounts(pod, container, Path("/v"), []) == {Path("/etc/a"): Path("/v/a")}

@@ -1,15 +1,19 @@
 """An operator with fixed ports and paths in real clusters."""
 
 import json
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 from minik8s.install import local_pod
 from minik8s.install.errors import InstallError
-from minik8s.install.running import StartPatience
+from minik8s.install.installation import ReplacedContainer
+from minik8s.install.running import RunningOperator, StartPatience
 from minik8s.install.sandbox import why_no_sandbox
 from minik8s.testing import Cluster
 from minik8s.testing.cluster_handle import ClusterHandle
@@ -100,3 +104,15 @@ def test_a_program_that_cannot_start_is_reported_with_its_last_lines(snapshot: C
 def test_a_program_that_computes_gets_more_time_to_start(cpu_share: float, expected_s: int) -> None:
     patience = StartPatience()
     assert next(at_s for at_s in range(1000) if patience.is_over(at_s, at_s * cpu_share)) == expected_s
+
+
+@pytest.mark.slow
+def test_a_program_gets_its_kubeconfig_and_a_free_port(tmp_path: Path) -> None:
+    pod: Any = SimpleNamespace(command=["/bin/echo", "{kubeconfig}", ":{port}"], environment={"KUBECONFIG": "/a"})
+    operator = RunningOperator(ReplacedContainer("Deployment", "a", "a", "a", "a", ()), pod, tmp_path / "log", {})
+    operator.start()
+    try:
+        wait_until(operator.log.read_text, "the program prints its arguments")
+    finally:
+        operator.stop()
+    assert re.match(r"/a :\d+\n", operator.log.read_text())

@@ -28,6 +28,7 @@ from minik8s.kit.process.python import PYTHON
 from minik8s.testing import exit_guard
 from minik8s.testing.cluster import existing
 from minik8s.testing.cluster_handle import KubectlError
+from minik8s.timeline.secrets import redactor_of
 
 _READY = "ready"
 _POLL_EVERY_S, _STOP_S = 0.2, 10.0
@@ -44,7 +45,10 @@ def install(directory: Path, installation: Installation, report: Callable[[str],
         if installation.containers:
             with suppress(KubectlError):  # Without a program, they would refuse requests.
                 applying.delete_webhooks(cluster, installation)
-        raise click.ClickException(f"the cluster runs, but the operator does not: {error}") from error
+        redactor = redactor_of(cluster.record, directory)  # The error quotes the program's log, or a manifest.
+        redactor.add(installation.documents)
+        text = redactor.text(str(error))
+        raise click.ClickException(f"the cluster runs, but the operator does not: {text}") from error
     if installation.containers and (reason := why_shared_ports(installation, cluster.record.engine)):
         report(f"the operator uses the ports of this machine, because {reason}")
     for container in installation.containers:

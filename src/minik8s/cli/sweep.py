@@ -302,7 +302,7 @@ def command(
             click.echo(f"wrote {file.path}", err=True)
         try:
             result = sweep.run()
-        except InstallError as error:  # It quotes the program's log.
+        except (InstallError, KubectlError) as error:  # They quote the program's log, or a manifest.
             raise click.ClickException(sweep.secrets.text(str(error))) from error
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)

@@ -40,7 +40,7 @@ def completed(given: SweptProject, namespace: str, *, has_crds: bool) -> SweptPr
     added, missing = [], []
     documents: Sequence[Document] = []
     for path in install.paths:
-        documents = [*documents, *render(path, namespace=namespace, values=install.values)]
+        documents = [*documents, *discovery.checked(path, render(path, namespace=namespace, values=install.values))]
     if not install.paths:
         paths, documents = discovery.find_manifests(Path())
         install = replace(install, paths=paths)

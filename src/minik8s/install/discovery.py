@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from minik8s.install.containers import WorkloadContainer, all_containers, replaced_by
 from minik8s.install.errors import InstallError
+from minik8s.install.installation import plan
 from minik8s.install.objects import CRD, Document, defined_kinds, group_of, workloads
 from minik8s.install.rendering import is_kustomization, render
 
@@ -60,7 +61,7 @@ def find_manifests(root: Path) -> FoundManifests:
     problems = []
     for path in [*dict.fromkeys(candidates)][:_CANDIDATES_MAX]:
         try:
-            documents = render(path)
+            documents = checked(path, render(path))
         except InstallError as error:
             problems.append(str(error))
             continue
@@ -70,6 +71,15 @@ def find_manifests(root: Path) -> FoundManifests:
         "found no manifests with the operator's Deployment, such as config/default or a Helm chart in charts/: name "
         "them with --install" + "".join(f"\n  {problem}" for problem in problems[:1])
     )
+
+
+def checked(path: Path, documents: Sequence[Document]) -> Sequence[Document]:
+    """Return the objects of a path. Raises InstallError if they are incomplete, as patches are."""
+    try:
+        plan(documents, [])
+    except InstallError as error:
+        raise InstallError(f"{path}: {error}") from error
+    return documents
 
 
 def find_sample(root: Path, documents: Sequence[Document]) -> Path:
@@ -194,7 +204,7 @@ def _words(root: Path, documents: Sequence[Document]) -> str:
 
 
 def _ranked(folder: Path, kinds: Sequence[str], words: str) -> list[Path]:
-    """Return the files that mention a kind: first those of the operator's main kind, with a telling name, and short."""
+    """Return the files that mention a kind: first those of the operator's main kind, with a plain name, and short."""
     mention = re.compile(rf"^kind: *[\"']?({'|'.join(map(re.escape, kinds))})\b", re.MULTILINE)
     ranked = []
     for file in folder.rglob("*"):

@@ -1,5 +1,6 @@
 """Decides which pod a replaced container has, and where its files are. Pure."""
 
+import os
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
@@ -50,7 +51,7 @@ def mounts(pod: Pod, container: Container, volumes: Path, needed: Collection[Pat
     assert pod.spec
     filled = {volume.name for volume in pod.spec.volumes or () if has_content(volume)}
     return {
-        Path("/", mount.mountPath): volumes / mount.name / (mount.subPath or "")
+        Path(os.path.normpath(Path("/", mount.mountPath))): volumes / mount.name / (mount.subPath or "")
         for mount in container.volumeMounts or ()
         if mount.name in filled or not any(path.is_relative_to(mount.mountPath) for path in needed)
     }

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -42,7 +43,7 @@ class RunningOperator:
     def __init__(self, container: ReplacedContainer, pod: LocalPod, log: Path, variables: Mapping[str, str]) -> None:
         self.container, self.log = container, log
         self._pod, self._environment = pod, pod.environment | dict(variables)
-        self._command = [word.replace("{kubeconfig}", pod.environment["KUBECONFIG"]) for word in pod.command]
+        self._command = [without_placeholders(word, pod.environment["KUBECONFIG"]) for word in pod.command]
         self._pid = 0
         self._exit_codes: list[int] = []
         self._is_stopped = threading.Event()
@@ -129,6 +130,14 @@ def running(
         for operator in operators:
             operator.wait_until_ready()
         yield operators
+
+
+def without_placeholders(argument: str, kubeconfig: str) -> str:
+    """Replace `{kubeconfig}` by this path, and each `{port}` by a free port."""
+    while "{port}" in argument:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            argument = argument.replace("{port}", str(free.getsockname()[1]), 1)
+    return argument.replace("{kubeconfig}", kubeconfig)
 
 
 def log_of(directory: Path, container: ReplacedContainer) -> Path:

@@ -14,7 +14,7 @@ _ORDER = (
     *("failed", "crashed", "crashing", "stuck", "refused", "errors", "waiting", "unready"),
     *("recreated", "missing", "extra", "changed", "created", "number", "left", "endless"),
 )
-"""The kinds of differences, the most telling ones first. `number`: a changed number, such as a count in a status.
+"""The kinds of differences, the most important first. `number`: a changed number, such as a count in a status.
 
 `crashing` is without a disturbance, so that it is not accepted together with `crashed`.
 """

@@ -177,7 +177,7 @@ class Baseline:
             expected.update({each: alike for each, alike in state(documents, self.names).items() if each in expected})
 
     def differences(self, run: RunOutcome) -> list[Difference]:
-        """Return how a run differs from the undisturbed ones, the most telling differences first."""
+        """Return how a run differs from the undisturbed ones, the most important differences first."""
         found = [Difference("failed", actual=run.failure)] if run.failure else []
         for phase, documents in enumerate(run.phases):
             found += self.phase_differences(phase, documents)

@@ -44,7 +44,7 @@ def text(found: Finding, number: int, command: Sequence[str] = ()) -> str:
         lines.append(f"It also happens now and then without any disturbance: in {share}.")
     if found.prevented:
         lines.append(f"It depends on the timing: {found.prevented} disturbances have prevented it.")
-    lines += _listed("The program printed:", [*map(shortened, _telling_lines(found))])
+    lines += _listed("The program printed:", [*map(shortened, _printed_errors(found))])
     heading = (
         "Requests of the program around this moment:" if found.disturbance else "The last requests of the program:"
     )
@@ -112,7 +112,7 @@ def request_line(request: LoggedRequest) -> str:
     return f"{request.at[11:23]} {place}: {request.code or 'no response'}  {shortened(request.message)}".rstrip()
 
 
-def _telling_lines(found: Finding) -> list[str]:
+def _printed_errors(found: Finding) -> list[str]:
     """Return the errors that the program has printed. One that has ended has printed the reason last."""
     if any(each.kind in ("crashed", "crashing") for each in found.differences):
         return found.errors[-_ERRORS_MAX:] or found.outcome.log[-_ERRORS_MAX:]

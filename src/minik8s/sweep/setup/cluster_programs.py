@@ -1,12 +1,12 @@
 """Prepares the programs of a scenario for one cluster: their credentials, variables, ports and pods."""
 
 import os
-import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from minik8s.cluster.records.certificates import Certificates
 from minik8s.install.local_pod import LocalPod
+from minik8s.install.running import without_placeholders
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.program import Programs, SweptProgram
@@ -35,17 +35,9 @@ def programs_in(cluster: ClusterHandle, scenario: Scenario, leases: ProgramLease
                 kubeconfig.add(path, kubeconfig.entries("sweep", cluster.url, certificates.administrator(user)))
                 own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
                 environment = os.environ | scenario.environment | own
-            line = [_with_ports(word.replace("{kubeconfig}", environment["KUBECONFIG"])) for word in line]
+            line = [without_placeholders(word, environment["KUBECONFIG"]) for word in line]
             log = directory / f"program-{number}.log"
             programs.append(SweptProgram(line, environment | {VARIABLE: mark}, log, user, pod))
         together = Programs(programs, leases if containers else None, has_standby=len(programs) > len(containers))
         stack.callback(together.stop)
         yield together
-
-
-def _with_ports(argument: str) -> str:
-    """Replace each `{port}` by a free port."""
-    while "{port}" in argument:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            argument = argument.replace("{port}", str(free.getsockname()[1]), 1)
-    return argument

@@ -47,7 +47,7 @@ class SweptProgram:
         self._command, self._environment, self._log = [*command], dict(environment), log
         self._process: subprocess.Popen[bytes] | None = None
         self._log_position = 0
-        self.exit_codes: list[int] = []  # of the ends that nobody asked for
+        self.exit_codes: list[int] = []  # of the ends that the sweep has not caused
 
     def start(self) -> None:
         """Start the program. Raises OSError if there is no such program."""

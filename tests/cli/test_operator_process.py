@@ -1,0 +1,23 @@
+"""The errors of `minik8s up --install`."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import click
+import pytest
+
+from minik8s.cli import operator_process
+from minik8s.install import applying
+from minik8s.install.errors import InstallError
+from minik8s.install.installation import Installation
+
+
+def test_an_error_has_no_value_of_a_secret(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def install(*_: object) -> None:
+        raise InstallError("cannot log in with correct-horse")
+
+    monkeypatch.setattr(operator_process, "existing", lambda directory: SimpleNamespace(record=None))
+    monkeypatch.setattr(applying, "install", install)
+    secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "correct-horse"}}
+    with pytest.raises(click.ClickException, match=r"cannot log in with \[hidden"):
+        operator_process.install(tmp_path, Installation([secret]), print)
