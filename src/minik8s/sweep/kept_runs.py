@@ -50,6 +50,7 @@ def _compared_part(run: RunOutcome, secrets: SecretValues) -> RunOutcome:
         readiness=run.readiness,
         changes=[_without_contents(each) for each in run.changes if each.is_new or not each.value],
         ended=run.ended,
+        failed=run.failed,
         exit_codes=run.exit_codes,
     )
 

@@ -79,6 +79,8 @@ class RunOutcome:
     """Who has made these changes, by their revisions."""
     ended: frozenset[int] = frozenset()
     """The numbers of the programs that have ended with the exit code 0, as scripts do."""
+    failed: frozenset[int] = frozenset()
+    """The numbers of the programs that have ended with another exit code at least once."""
     exit_codes: list[int] = field(default_factory=list)
     """The exit codes of programs that ended by themselves."""
     program_events: list[ProgramEvent] = field(default_factory=list)

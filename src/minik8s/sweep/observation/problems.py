@@ -6,7 +6,7 @@ Steps before the last one are not judged: a program may wait for what a later st
 import re
 from collections.abc import Iterator, Sequence
 
-from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.objects import Document, Names, ObjectId, object_id
 from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
 
@@ -23,23 +23,32 @@ _NO_ANSWER = re.compile(
 )
 
 
-def problems(run: RunOutcome, names: Names) -> list[Difference]:
+def problems(run: RunOutcome, names: Names, exemptions: Exemptions) -> list[Difference]:
     """Return the problems of a whole run."""
-    found = [each for phase in range(len(run.phases)) for each in step_problems(run.step_end(phase), names)]
-    if not run.exit_codes or run.ended:  # A script that succeeds at last may have waited for something.
+    ends = map(run.step_end, range(len(run.phases)))
+    found = [each for end in ends for each in step_problems(end, names, exemptions)]
+    # A script that succeeds at last may have waited for something.
+    if not run.exit_codes or (run.ended and run.failed <= run.ended):
         return found
     is_once = len(run.exit_codes) == 1
     crash = Difference("crashing", expected="once" if is_once else "again and again", actual=str(run.exit_codes[-1]))
     return [crash, *found] if is_once else [crash]
 
 
-def step_problems(end: StepEnd, names: Names) -> list[Difference]:
-    """Return the problems at the end of a step, without those that only follow from others."""
+def step_problems(end: StepEnd, names: Names, exemptions: Exemptions) -> list[Difference]:
+    """Return the problems at the end of a step, without those that only follow from others.
+
+    A problem that the user has accepted or ignores explains no other one.
+    """
     if end.steps_left > 1:
         return []
-    found = [*_stuck(end, names), *_refused(end, names)]
-    if found:
-        return [*{each.id: each for each in found}.values()]
+    found = [*{each.id: each for each in (*_stuck(end, names), *_refused(end, names))}.values()]
+    if any(each.id not in exemptions.accepted and not exemptions.is_ignored(each) for each in found):
+        return found
+    return [*found, *_unfinished_work(end, names)]
+
+
+def _unfinished_work(end: StepEnd, names: Names) -> list[Difference]:
     if not end.steps_left:  # No resource is left by which to tell whether an error matters.
         return []
     resources = custom_resources(end.documents)

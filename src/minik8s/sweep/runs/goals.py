@@ -40,7 +40,8 @@ class NoProblems(NamedTuple):
 
     def compare(self, end: StepEnd) -> Match:
         exemptions = self.baseline.exemptions
-        problems = (each for each in step_problems(end, self.baseline.names) if not exemptions.is_ignored(each))
+        found = step_problems(end, self.baseline.names, exemptions)
+        problems = (each for each in found if not exemptions.is_ignored(each))
         return Match.WRONG if any(each.id not in exemptions.accepted for each in problems) else Match.TOLERABLE
 
     def ends_run(self, end: StepEnd) -> bool:

@@ -96,6 +96,7 @@ class Run:
             self._run_steps([*(step for _, step in scenario.steps), self._deletion(scenario)], goal)
             outcome.requests, outcome.hits = self._take_requests(), injection.hits if injection else 0
         outcome.exit_codes, outcome.ended = self._programs.exit_codes, self._programs.ended
+        outcome.failed = self._programs.failed
         outcome.program_events, outcome.log = self._programs.events, [*self._log]
         outcome.changes, outcome.changed = self._objects.all(), self._objects.resources()
         outcome.lasted_s = monotonic() - begun_s

@@ -92,7 +92,7 @@ class SweepCluster:
         """
         if not timeouts.is_brief or (disturbance and disturbance.moment.is_at_start):
             self._programs.stop()
-        self._programs.exit_codes, self._programs.events = [], []
+        self._programs.exit_codes, self._programs.failed, self._programs.events = [], frozenset(), []
         objects = ChangedObjects(self._watch, self._base)
         if not self._programs.are_running:
             self._leases.delete()

@@ -134,6 +134,7 @@ class Programs:
         self._due: dict[int, float] = {}  # program → when to start it again
         self._cpu_samples: deque[tuple[float, CpuTimes]] = deque(maxlen=_CPU_SAMPLES + 1)  # with the time of each
         self.exit_codes: list[int] = []
+        self.failed: frozenset[int] = frozenset()  # the numbers of the programs that `exit_codes` are from
         self.events: list[ProgramEvent] = []
 
     @property
@@ -176,6 +177,7 @@ class Programs:
         for number, program in enumerate(self.programs):
             if program.has_ended() and program.exit_codes[-1]:  # A script ends with 0 when it is complete.
                 self.exit_codes += program.exit_codes[-1:]
+                self.failed |= {number}
                 text = f"the program ended with the exit code {program.exit_codes[-1]}"
                 self.events.append(ProgramEvent(time(), "exit", text))
                 self._due[number] = monotonic() + min(_RESTART_S * 2 ** len(self.exit_codes), _RESTART_MAX_S)

@@ -34,7 +34,8 @@ def usual_problems(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Findi
 def _problems(baseline: Baseline, run: RunOutcome) -> list[Difference]:
     if endless := endless_changes(run, baseline.names):
         return endless
-    return [each for each in problems(run, baseline.names) if not baseline.exemptions.is_ignored(each)]
+    exemptions = baseline.exemptions
+    return [each for each in problems(run, baseline.names, exemptions) if not exemptions.is_ignored(each)]
 
 
 def limit(problem: Difference, *, has_simulated_pods: bool) -> str:

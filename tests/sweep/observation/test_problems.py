@@ -1,0 +1,33 @@
+"""One problem of a run does not hide another that has its own cause."""
+
+
+import pytest
+
+from minik8s.cluster.calls.request_log import LoggedRequest
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.observation.problems import problems
+
+_WEBSITE = {
+    "apiVersion": "example.com/v1",
+    "kind": "Website",
+    "metadata": {"namespace": "default", "name": "web"},
+    "status": {"phase": "Failed"},
+}
+
+
+def kinds(run: RunOutcome, exemptions: Exemptions) -> list[str]:
+    return [each.kind for each in problems(run, Baseline([run]).names, exemptions)]
+
+
+def test_an_accepted_refusal_does_not_hide_that_the_resource_fails() -> None:
+    refused = LoggedRequest("create", "events", code=403)
+    run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], refused={0: [refused]}, errors={0: ["error: no image"]})
+    (refusal,) = problems(run, Baseline([run]).names, Exemptions())
+    assert kinds(run, Exemptions(accepted={refusal.id: "events are optional"})) == ["refused", "errors"]
+
+
+@pytest.mark.parametrize(("failed", "expected"), [({0}, []), ({1}, ["crashing"]), ({0, 1}, ["crashing"])])
+def test_a_script_that_succeeds_excuses_only_its_own_failures(failed: set[int], expected: list[str]) -> None:
+    run = RunOutcome(phases=[[], []], ended=frozenset({0}), failed=frozenset(failed), exit_codes=[1, 1])
+    assert kinds(run, Exemptions()) == expected
