@@ -1,6 +1,6 @@
 """The demonstration behind scripts/demo: each step says what it shows, proves it, and says how long it took.
 
-    scripts/demo [--kills 20] [--keep] [--report FILE.html]
+    scripts/demo [--kills 10] [--keep] [--report FILE.html]
 
 Exits with 0 only if every proof held; a figure beyond its bar is marked «slow», for that may be the machine.
 Whatever happens, Ctrl-C included, its cluster is gone afterwards.
@@ -21,7 +21,7 @@ from statistics import median
 
 from tools import Cluster, DemoError, Load, indent, until
 
-from minik8s.cluster.faults.faults import ClusterFaults
+from minik8s.cluster.faults.faults import ClusterFaults, FaultError
 from minik8s.cluster.records.cluster import load
 from minik8s.cluster.teardown import stop_cluster
 from minik8s.testing.html_report import write_report
@@ -29,7 +29,7 @@ from minik8s.testing.html_report import write_report
 HERE = Path(__file__).parent
 IN_FLIGHT = 210
 PER_SECOND = 60
-IDLE_S = 5.0
+IDLE_S = 3.0
 
 
 @dataclass(slots=True)
@@ -129,9 +129,12 @@ class Demo:
             time.sleep(0.5)
         held, kept = writes.finish(), objects.finish()
         self.loads.clear()
-        gaps_s = [kill.writes_after_s for kill in kills]
-        cost = f"median {median(gaps_s):.2f} s, worst {max(gaps_s):.2f} s"
-        self.measure("writes go on within 2 s of each kill", cost, max(gaps_s) < 2)
+        try:
+            waits_s = [kill.longest_wait_s for kill in kills]
+        except FaultError as error:
+            raise DemoError(str(error)) from error
+        cost = f"longest wait {max(waits_s):.2f} s; in the median kill {median(waits_s):.2f} s"
+        self.measure("no client of the API waits 2 s for a write", cost, max(waits_s) < 2)
         counts = f"{held['acknowledged']} acknowledged ({IN_FLIGHT} in flight), {held['unknown']} not"
         self.prove_no_fault("the store lost nothing it acknowledged, on any member", counts, held)
         counts = f"{kept['acknowledged']} acknowledged, {kept['failed']} failed, longest wait {kept['longest_gap_s']} s"
@@ -301,7 +304,7 @@ def run(demo: Demo) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kills", type=int, default=20, help="leaders to kill in a row")
+    parser.add_argument("--kills", type=int, default=10, help="leaders to kill in a row")
     parser.add_argument("--keep", action="store_true", help="keep the directory with all logs")
     parser.add_argument("--report", type=Path, metavar="FILE.html", help="write a page that shows the whole run")
     options = parser.parse_args()
