@@ -111,10 +111,15 @@ async def _import(socket: Path, image: Path, snapshotter: str) -> bool:
 
 async def remove_pods(client: CriClient) -> None:
     """Their processes and mounts would outlive containerd."""
-    for pod in (await client.pods()).values():
-        for sandbox in pod.sandboxes:
+
+    async def are_removed() -> bool:
+        sandboxes = [sandbox for pod in (await client.pods()).values() for sandbox in pod.sandboxes]
+        for sandbox in sandboxes:
             await stop_pod(client, sandbox.id)
             await client.remove_sandbox(sandbox.id)
+        return not sandboxes
+
+    await until(are_removed, failures=CriError)  # containerd refuses while a container is still starting.
 
 
 async def stop_pod(client: CriClient, sandbox_id: str) -> None:

@@ -143,7 +143,7 @@ def test_what_we_build_containerd_loads_and_exports_for_us_again_and_the_kubelet
         name = "test.local/built:1"
         build(home / "built.tar", name, [parse_item("busybox")])
         await ctr(containerd, "images", "import", "--snapshotter", "native", str(home / "built.tar"))
-        assert await containerd.client.has_image(name)
+        await until(lambda: containerd.client.has_image(name))  # Its CRI learns of imports by events.
         await ctr(containerd, "images", "export", str(home / "exported.tar"), name)
         store = ImageStore(home / "store")
         (direct,) = await store.load(home / "built.tar")
@@ -153,8 +153,13 @@ def test_what_we_build_containerd_loads_and_exports_for_us_again_and_the_kubelet
         clock = SystemClock()
         events = EventRecorder(None, "kubelet", clock=clock)
         everything = ImagePolicy(high_percent=0, low_percent=0, age_s_min=0)
-        await ImageCollector(containerd.client, everything, events=events, node=NODE, clock=clock).collect()
-        assert not await containerd.client.has_image(name)
+        collector = ImageCollector(containerd.client, everything, events=events, node=NODE, clock=clock)
+
+        async def is_removed() -> bool:
+            await collector.collect()
+            return not await containerd.client.has_image(name)
+
+        await until(is_removed)
 
     run(scenario)
 

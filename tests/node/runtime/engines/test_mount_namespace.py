@@ -104,12 +104,12 @@ def test_mounts_are_where_the_pod_says_and_the_host_knows_nothing_of_them(who):
             sandbox_id, sandbox, "m", "sh", "-c", script, mounts=mounts, working_dir="/work/dir"
         )
         seen = SEEN.format(uid=65534 if options else os.getuid())
+        logged = "".join(f"stdout F {line}\n" for line in seen.splitlines())
+        await until(lambda: runtime.log_text("web") == logged, lambda: runtime.log_text("web"))
         await runtime.kill()
         await runtime.start()
         # A command beside the program sees the same, also from the runtime's successor.
         assert await runtime.client.exec_sync(container, ["sh", "-c", LOOK + "exit 3"], 10) == (3, seen.encode())
-        logged = "".join(f"stdout F {line}\n" for line in seen.splitlines())
-        await until(lambda: runtime.log_text("web") == logged, lambda: runtime.log_text("web"))
         assert [(home / name).read_text() for name in ("volume/key", "token", "log")] == [
             "value\n",
             "token\n",
