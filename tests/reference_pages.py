@@ -4,6 +4,8 @@ import ast
 import inspect
 import pkgutil
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -39,7 +41,8 @@ def python_api() -> str:
             sections.append(f"## {name}\n{inspect.getdoc(target)}\n")
         else:
             sections.append(f"## {name}\n```python\n{_declaration(target)}\n```\n")
-    return "\n".join(sections)
+    formatter = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(DOCS / "reference/python.md")]
+    return subprocess.check_output(formatter, input="\n".join(sections), text=True)
 
 
 def _declaration(target: object) -> str:
