@@ -10,6 +10,15 @@ LONG = (
     "tests/e2e/test_lifecycle.py",
     "tests/e2e/test_docs.py::test_every_proof_of_the_demonstration_holds",
     "tests/testing/test_plugin.py",
+    "tests/cluster/faults/test_split_processes.py",
+    "tests/conformance/clients/test_kopf.py",
+    "tests/sim/control/test_control_simulation.py",
+    "tests/sim/store/test_store_simulation.py",
+    # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.
+    "tests/conformance/kubectl/test_commands.py",
+    "tests/conformance/etcd/test_etcdctl.py",
+    "tests/e2e/test_workloads.py",
+    "tests/testing/test_snapshots.py",
     # Several machines, and clusters that run images.
     "tests/cluster/test_control_plane_membership.py",
     "tests/e2e/test_machines.py",
@@ -18,6 +27,7 @@ LONG = (
     "tests/e2e/test_images.py",
     "tests/e2e/test_rootless.py",
     "tests/conformance/containerd/",
+    "tests/node/runtime/engines/oci/test_runc.py",
     # Whole sweeps, and all situations of `minik8s why`.
     "tests/sweep/",
     "tests/install/",
