@@ -23,7 +23,9 @@ _EXPECTED = re.compile(
             "names are kept for good",
             # Versions of kubectl other than the installed one.
             r"needs kubectl 1\.\d+",
+            # Tests that run only on request.
             "run it with --timed",
+            "needs MINIK8S_THOROUGH",
         )
     )
 )

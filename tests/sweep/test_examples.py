@@ -143,7 +143,7 @@ def test_each_way_to_disturb_takes_effect_and_leaves_a_correct_program_green(new
     assert result.undisturbed[0].endswith("Website home: Ready; 1 ConfigMap, 1 Secret, 1 Service, 1 Website")
 
 
-@pytest.mark.skipif(not IS_THOROUGH, reason="whole sweeps take minutes")
+@pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH, as whole sweeps take minutes")
 @pytest.mark.parametrize("name", [*CLASSES, "endless"])
 def test_a_corrected_version_has_no_findings(new_cluster: NewCluster, name: str) -> None:
     result = swept(new_cluster, name, "fixed")

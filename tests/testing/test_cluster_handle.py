@@ -1,5 +1,6 @@
 """A cluster as tests use it."""
 
+import json
 import sys
 from pathlib import Path
 
@@ -19,6 +20,7 @@ class Told(ClusterHandle):
 
     def kubectl(self, *args: object, stdin: str = "") -> str:
         self.lines.append(args)
+        self.stdin = stdin
         if self.failure:
             raise KubectlError(self.failure)
         return ""
@@ -36,9 +38,13 @@ def test_kubectl_works_where_an_operator_lies(tmp_path: Path, monkeypatch: pytes
 def test_a_kustomization_says_which_definitions_are_meant(tmp_path: Path) -> None:
     cluster = Told()
     cluster.install_crds(tmp_path)
-    (tmp_path / "kustomization.yaml").touch()
+    for name in ("listed", "other"):
+        definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        (tmp_path / f"{name}.json").write_text(json.dumps(definition | {"metadata": {"name": name}}))
+    (tmp_path / "kustomization.yaml").write_text("resources: [listed.json]")
     cluster.install_crds(tmp_path)
-    assert [line[2:4] for line in cluster.lines] == [("--filename", tmp_path), ("--kustomize", tmp_path)]
+    assert [line[2:4] for line in cluster.lines] == [("--filename", tmp_path), ("--filename", "-")]
+    assert "listed" in cluster.stdin and "other" not in cluster.stdin
 
 
 def test_what_cannot_be_waited_for_is_said_as_it_is() -> None:

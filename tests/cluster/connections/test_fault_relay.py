@@ -5,6 +5,7 @@ import contextlib
 import os
 import socket
 import subprocess
+from pathlib import Path
 
 import msgspec
 
@@ -13,7 +14,7 @@ from minik8s.cluster.processes.component_locks import cut_file, hold
 from minik8s.cluster.processes.process import find
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, State, TaskState
 from tests.ports import free_port
-from tests.waiting import until
+from tests.waiting import until, wait_until
 
 
 def test_a_relay_that_stops_with_open_connections_reports_no_error(tmp_path, monkeypatch):
@@ -86,6 +87,8 @@ def test_a_component_is_known_before_the_supervisor_has_recorded_its_process(tmp
         address, port = client.getsockname(), server.getsockname()[1]
         with subprocess.Popen(["cat"], stdin=client) as component:
             try:
+                # The kernel names a process a moment after its start.
+                wait_until(lambda: Path(f"/proc/{component.pid}/comm").read_text() == "cat\n")
                 for name, owner in (("cat", "cat"), ("apiserver-0", None)):
                     state = State(supervisor=find(os.getpid()), tasks=[TaskState(name=name)])
                     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))

@@ -1,6 +1,5 @@
 """One problem of a run does not hide another that has its own cause."""
 
-
 import pytest
 
 from minik8s.cluster.calls.request_log import LoggedRequest
