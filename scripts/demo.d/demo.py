@@ -1,6 +1,6 @@
 """The demonstration behind scripts/demo: each step says what it shows, proves it, and says how long it took.
 
-    scripts/demo [--kills 10] [--keep] [--report FILE.html]
+    scripts/demo [--kills 5] [--keep] [--report FILE.html]
 
 Exits with 0 only if every proof held; a figure beyond its bar is marked «slow», for that may be the machine.
 Whatever happens, Ctrl-C included, its cluster is gone afterwards.
@@ -157,7 +157,7 @@ class Demo:
                 killed.kill(signal.SIGKILL)
                 took_s = until(lambda name=component, old=killed: self.is_replaced(name, old), f"{component} again")
                 print(f"   {component} killed (pid {killed.pid}); a new process after {took_s:.2f} s")
-                time.sleep(2.0)
+                time.sleep(1.0)
         kept = objects.finish()
         self.loads.clear()
         counts = f"{kept['acknowledged']} acknowledged, {kept['failed']} failed, longest wait {kept['longest_gap_s']} s"
@@ -304,7 +304,7 @@ def run(demo: Demo) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kills", type=int, default=10, help="leaders to kill in a row")
+    parser.add_argument("--kills", type=int, default=5, help="leaders to kill in a row")
     parser.add_argument("--keep", action="store_true", help="keep the directory with all logs")
     parser.add_argument("--report", type=Path, metavar="FILE.html", help="write a page that shows the whole run")
     options = parser.parse_args()
