@@ -4,9 +4,11 @@ import json
 from itertools import count
 from typing import Any
 
+import pytest
+
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.objects import ObjectId
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, recreations
 from minik8s.sweep.verdict.findings import effect
 
 
@@ -95,3 +97,16 @@ def test_a_script_may_end_once_for_each_refused_request() -> None:
     crashing.hits, crashing.exit_codes = 1, [1] * 4
     assert said(baseline, refused) == []
     assert [each.kind for each in baseline.differences(crashing)] == ["crashed"]
+
+
+@pytest.mark.parametrize(("is_owner_deleted", "expected"), [(False, 1), (True, 0)])
+def test_an_object_that_is_created_again_for_a_deleted_owner_is_no_loss(is_owner_deleted: bool, expected: int) -> None:
+    owner, secret = thing("home", "Website"), thing("password", "Secret")
+    owner["metadata"]["uid"], secret["metadata"]["ownerReferences"] = "1", [{"uid": "1"}]
+    writes = [("owner", owner), ("secret", secret), *[("owner", None)] * is_owner_deleted]
+    writes += [("secret", None), ("secret", secret)]
+    changes = [
+        StoreChange(key, json.dumps(document).encode() if document else b"", bool(document), revision, 0.0)
+        for revision, (key, document) in enumerate(writes)
+    ]
+    assert recreations(changes, Baseline([run()]).names).total() == expected

@@ -253,15 +253,25 @@ def creations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]
 
 
 def recreations(changes: Sequence[StoreChange], names: Names) -> Counter[ObjectId]:
-    """Count how often objects with data or addresses were deleted and created again."""
+    """Count how often objects with data or addresses were deleted and created again.
+
+    Objects of deleted owners do not count: a program whose cache is late creates them, and the garbage collector
+    deletes them.
+    """
+    uids: dict[str, str] = {}
     deleted: set[str] = set()
+    deleted_uids: set[str] = set()
     found: Counter[ObjectId] = Counter()
     for change in changes:
         if not change.value:
             deleted.add(change.key)
-        elif change.is_new and change.key in deleted:
+            deleted_uids.add(uids.get(change.key, ""))
+        elif change.is_new:
             document: Document = msgspec.json.decode(change.value)
-            if document.get("kind") in _KEPT_KINDS:
+            uids[change.key] = document["metadata"].get("uid", "")
+            owners = {owner.get("uid") for owner in document["metadata"].get("ownerReferences", ())}
+            is_garbage = bool(owners) and owners <= deleted_uids
+            if change.key in deleted and document.get("kind") in _KEPT_KINDS and not is_garbage:
                 found[object_id(document, names)] += 1
     return found
 
