@@ -24,6 +24,7 @@ class RelayConnection(asyncio.Protocol):
         self.peer: RelayConnection | None = None
         self.has_ended = False  # the peer has closed its sending direction
         self._early: list[bytes] = []
+        self._has_failed = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # uvloop's transports have the methods of asyncio.Transport, but do not inherit from it.
@@ -52,7 +53,9 @@ class RelayConnection(asyncio.Protocol):
         self.peer = peer
         early, self._early = self._early, []
         peer.transport.writelines(early)
-        if self.transport.is_closing():
+        if self._has_failed:
+            peer.reset()
+        elif self.transport.is_closing():
             peer.transport.close()
         elif self.has_ended:
             self._end(peer)
@@ -71,6 +74,7 @@ class RelayConnection(asyncio.Protocol):
         return True  # stay open, as the peer may still send data
 
     def connection_lost(self, error: Exception | None) -> None:
+        self._has_failed = error is not None
         peer, self.peer = self.peer, None
         if peer is None or peer.transport is None:
             return
