@@ -83,9 +83,8 @@ def _docstring(node: ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef, inde
     return "\n".join(f"{indent}{line}".rstrip() for line in lines)
 
 
-PAGES = {DOCS / "reference/commands.md": commands, DOCS / "reference/python.md": python_api}
+PAGES = {"commands.md": commands, "python.md": python_api}
 
 if __name__ == "__main__":
-    for page, render in PAGES.items():
-        page.parent.mkdir(exist_ok=True)
-        page.write_text(render())
+    for name, render in PAGES.items():
+        Path(sys.argv[1], name).write_text(render())

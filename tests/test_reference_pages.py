@@ -1,13 +1,17 @@
 """The generated references are current."""
 
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from tests.reference_pages import PAGES
+from tests.reference_pages import DOCS, PAGES
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_a_reference_is_what_the_source_gives(page: Path) -> None:
-    assert page.read_text().splitlines() == PAGES[page]().splitlines(), "run scripts/gen-reference"
+def test_the_references_are_what_the_source_gives(tmp_path: Path) -> None:
+    # In a new process: a command keeps the help option of its first use, which may be that of another test.
+    subprocess.run([sys.executable, "-m", "tests.reference_pages", tmp_path], cwd=DOCS.parent, check=True)
+    outdated = [name for name in PAGES if (tmp_path / name).read_text() != (DOCS / "reference" / name).read_text()]
+    assert outdated == [], "run scripts/gen-reference"
