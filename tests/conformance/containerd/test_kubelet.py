@@ -62,7 +62,7 @@ def test_pods_run_and_streams_lead_to_them(running):
         async with remote_command(url, "stdin", "stdout", "resize", tls=tls) as command:
             await command.resize(columns=100, rows=30)
             await command.type(b"until stty size | grep '30 100'; do :; done; exit 5\n", is_all=False)
-            await command.read_until(b"\r\n30 100\r\n")
+            await command.read_until(b"\n30 100\r")  # At its start, a terminal of runc may double the \r.
             assert await command.exit_code() == 5
 
         async with connected(f"{base}/portForward/default/web", "portforward.k8s.io", tls=tls) as connection:
@@ -80,7 +80,7 @@ def test_pods_run_and_streams_lead_to_them(running):
         async with remote_command(url, "stdin", "stdout", "resize", tls=tls) as attached:
             await attached.resize(columns=90, rows=20)
             await attached.type(b"until stty size | grep '20 90'; do :; done; exit 6\n", is_all=False)
-            await attached.read_until(b"\r\n20 90\r\n")
+            await attached.read_until(b"\n20 90\r")
         pod = await w.wait("shell", in_phase("Failed"))
         assert pod.status.containerStatuses[0].state.terminated.exitCode == 6
 
