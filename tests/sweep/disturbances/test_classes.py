@@ -10,10 +10,10 @@ import pytest
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.classes import GROUPS, cause, parse, plan_all
 from minik8s.sweep.disturbances.failing_pods import is_failing
-from minik8s.sweep.disturbances.fast_user import missed_effects
+from minik8s.sweep.disturbances.fast_user import EarlyChange, missed_effects
 from minik8s.sweep.disturbances.judging import is_derived, refusal
 from minik8s.sweep.disturbances.lost_objects import edited_field
-from minik8s.sweep.disturbances.other_names import left_in_namespace, missing_kinds
+from minik8s.sweep.disturbances.other_names import Namesake, left_in_namespace, missing_kinds
 from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten
 from minik8s.sweep.disturbances.second_faults import SecondFaults
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
@@ -231,6 +231,29 @@ def test_an_early_change_must_have_the_effect_of_a_later_one(versions: str, is_m
 
 def test_an_object_that_only_a_later_change_creates_is_missing() -> None:
     assert [each.kind for each in missed_effects({}, {}, state([workload()], NAMES))] == ["missing"]
+
+
+@pytest.mark.parametrize("has_recovered", [False, True])
+def test_a_program_that_stops_working_after_an_early_change_is_found(has_recovered: bool) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    missing = Difference("missing", 0, ObjectId(("StatefulSet", "default", "web")))
+    run.events.return_value, run.documents.return_value, run.differences.return_value = [], [WEBSITE], [missing]
+    run.recover.return_value = has_recovered
+    change = EarlyChange(parse("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run)
+    change.begin()
+    assert change.conclude(StepEnd(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
+
+
+@pytest.mark.parametrize(("message", "is_judged"), [("provided port is already allocated", False), ("other", True)])
+def test_resources_with_a_fixed_node_port_cannot_have_namesakes(message: str, is_judged: bool) -> None:
+    refused = LoggedRequest("create", "services", "default", "web", code=422, message=message)
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[refused])
+    run.events.return_value = []
+    namesake = Namesake(parse("namesake"), run)
+    namesake.begin()
+    namesake.poll(0.0)
+    missing = Difference("missing", 0, ObjectId(("Service", "default", "web")))
+    assert namesake.relevant(StepEnd(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
 
 
 def test_a_namespace_that_stays_is_explained_by_the_finalizer() -> None:

@@ -160,6 +160,9 @@ class EarlyChange(HeldWrite):
         try:
             self._set(is_changed=False)
             self.run.settle()
+            # A program that has stopped working would have equal results, as it reacts to no change.
+            if self._missing() and not self.run.recover(lambda: not self._missing()):
+                return self.refusal(end) or self._missing()
             unchanged = self._state()
             self._set(is_changed=True)
             self.run.settle()
@@ -172,6 +175,9 @@ class EarlyChange(HeldWrite):
         original = self.run.undisturbed.resources[0]
         versions = original, changed(original, self.disturbance.change)
         self.run.client.patch(original, patch_between(*(versions if is_changed else reversed(versions))))
+
+    def _missing(self) -> list[Difference]:
+        return [each for each in self.without_derived(self.run.differences()) if each.kind == "missing"]
 
     def _state(self) -> State:
         return state(self.run.documents(), self.run.undisturbed.names)

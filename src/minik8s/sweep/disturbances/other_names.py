@@ -17,6 +17,8 @@ from minik8s.sweep.observation.outcomes import StepEnd
 
 _NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": MARK}}
 _OF_EACH_NAMESPACE = ("default", "kube-root-ca.crt")
+_TAKEN = "is already allocated"
+"""In the API server's response if another Service has a node port or a cluster IP."""
 _NAME_MAX = 63
 """Longer names are no valid values of labels, in which nearly all programs put them."""
 
@@ -125,6 +127,13 @@ class Namesake(SecondNamespace):
         self._is_deleted = True
         self.run.settle()
         return True
+
+    def poll(self, now_s: float) -> bool:
+        outcome = self.run.outcome
+        if any(_TAKEN in text for text in (outcome.failure, *(each.message for each in self.run.requests))):
+            outcome.failure = ""
+            self.give_up("both resources need the same node port or cluster IP")
+        return False
 
     def relevant(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
         own = [each for each in differences if each.kind != "extra" and each.object[1] != MARK]
