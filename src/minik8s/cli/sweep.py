@@ -18,7 +18,7 @@ from minik8s.cluster.directory.cluster import ClusterError
 
 _INTERRUPTED = 130  # as shells report a program that was interrupted
 _INCOMPLETE = 3  # 2 is for wrong flags
-_CLUSTERS, _CLUSTERS_MAX = 8, 16
+_CLUSTERS, _CLUSTERS_MAX = 8, 32
 _EXISTING = click.Path(exists=True, path_type=Path)
 
 
@@ -115,7 +115,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     type=click.IntRange(1),
     help="Number of test clusters, each with its own PROGRAM, that run at the same time. Runs mostly wait, so this "
     "can be several times the number of CPUs. If PROGRAM always listens on the same port, use 1, or --install.  "
-    f"[default: {_CLUSTERS}, and up to {_CLUSTERS_MAX} while the CPUs are idle]",
+    f"[default: {_CLUSTERS}, and up to {_CLUSTERS_MAX} while runs wait and the memory suffices]",
 )
 @click.option(
     "--recover",
@@ -283,7 +283,8 @@ def command(
         )
         scenario = sweep_project.with_programs(scenario, project, instances)
         scenario = sweep_kinds.with_inputs(scenario, project.program, upgrade_from)
-        clusters_max = sweep_project.possible_clusters(scenario, clusters or _CLUSTERS_MAX)
+        wanted = clusters or min(max(_CLUSTERS, sweep_project.clusters_in_memory()), _CLUSTERS_MAX)
+        clusters_max = sweep_project.possible_clusters(scenario, wanted)
         known = known_findings.file_for(scenario)
         if report:
             scenario = replace(scenario, on_unexpected=record_timeline)

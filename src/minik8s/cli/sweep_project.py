@@ -1,8 +1,10 @@
 """Completes the command line of `minik8s sweep` from the operator's repository, and reads its manifests."""
 
+import os
 import shlex
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
@@ -17,6 +19,9 @@ from minik8s.install.errors import InstallError
 from minik8s.install.local_pod import why_shared_ports
 from minik8s.install.rendering import Document, render
 from minik8s.sweep.setup.scenario import Scenario
+
+_CLUSTER_BYTES = 512 * 2**20
+"""The share of the memory for one cluster with its programs. They usually need a third of it."""
 
 
 class SweptProject(NamedTuple):
@@ -77,6 +82,14 @@ def with_programs(scenario: Scenario, project: SweptProject, instances: int) -> 
     return replace(
         scenario, programs=[*programs] * instances, installation=installation, manifests=project.steps, report=_report
     )
+
+
+def clusters_in_memory(cgroup_limit: Path = Path("/sys/fs/cgroup/memory.max")) -> int:
+    """Return for how many clusters the memory of this machine or container suffices."""
+    memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    with suppress(OSError, ValueError):  # There may be no limit.
+        memory_bytes = min(memory_bytes, int(cgroup_limit.read_text()))
+    return memory_bytes // _CLUSTER_BYTES
 
 
 def possible_clusters(scenario: Scenario, wanted: int) -> int:

@@ -49,7 +49,7 @@ class Disturbing:
     report: Callable[[str], None]
     deadline_s: float = inf
     clusters_max: int = 0
-    """While the CPUs are idle, more clusters start, up to this number."""
+    """While the CPUs are idle or repetitions wait, more clusters start, up to this number."""
     undisturbed: UndisturbedRuns | None = None
     permissions: Permissions | None = None
     second_faults: SecondFaults | None = None
@@ -60,7 +60,9 @@ class Disturbing:
         self._patient_runs: list[RunOutcome] = []
         self._race_error = ""
         run_s = self.result.usual_run.lasted_s / 2  # Disturbed runs end as soon as their objects are as expected.
-        self._schedule = RunSchedule(self.clusters, run_s, self.recover_s, has_budget=self.deadline_s < inf)
+        self._schedule = RunSchedule(
+            self.clusters, run_s, self.recover_s, clusters_max=self.clusters_max, has_budget=self.deadline_s < inf
+        )
 
     def try_all(self) -> None:
         """Make all runs, or as many as end before the deadline."""
@@ -76,9 +78,10 @@ class Disturbing:
         while schedule.left and (now_s := monotonic()) < self.deadline_s:
             if now_s >= grow_s:
                 grow_s = now_s + _GROW_EVERY_S
-                for _ in range(schedule.grow(cpus.share(), self.clusters_max)):
-                    self.pool.grow()
+                schedule.grow(cpus.share())
             tasks |= {self.pool.submit(self._task(each)): each for each in schedule.start(now_s)}
+            for _ in range(len(tasks) - len(self.pool.threads) if self.clusters_max else 0):
+                self.pool.grow()
             if now_s >= report_s:
                 report_s = now_s + REPORT_EVERY_S
                 self._report_progress(now_s)

@@ -63,7 +63,7 @@ class Sweep:
     secrets: SecretValues = field(default_factory=SecretValues)
     """Pass each text about the result through this before you show it."""
     clusters_max: int = 0
-    """While the CPUs are idle, more clusters start, up to this number."""
+    """While the CPUs are idle or repetitions wait, more clusters start, up to this number."""
     runs_file: Path | None = None
     """Where the undisturbed runs are kept for a later sweep with `only`."""
     result: SweepResult = field(default_factory=SweepResult, init=False)
@@ -129,7 +129,7 @@ class Sweep:
         disturbing.conclude()
         for found in permissions.findings(learned.usual_run, learned.problems):
             self._add_problem(found)
-        result.unused_permissions = permissions.unused if self._is_whole else []
+        result.unused_permissions = permissions.unused if self._is_whole and not result.over_budget else []
         for found in result.findings:
             found.hide = self.secrets.id
         if not (planned or result.not_tried):

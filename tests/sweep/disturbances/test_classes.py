@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.classes import GROUPS, cause, parse, plan_all
+from minik8s.sweep.disturbances.classes import GROUPS, cause, likeliest_first, parse, plan_all
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.fast_user import EarlyChange, missed_effects
 from minik8s.sweep.disturbances.judging import is_derived, refusal
@@ -299,3 +299,9 @@ def test_a_write_of_a_recovery_is_disturbed_after_one_first_fault() -> None:
     ]
     assert [parse(each.id) for each in second] == second
     assert not faults.after(parse("deleted:StatefulSet:default/web"), recovery)
+
+
+def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
+    updates = [parse(f"updated:Website:default/web:spec.replicas={number}") for number in range(50)]
+    kinds = [each.kind for each in likeliest_first([*updates, parse("pod-slow"), parse("node-lost")])]
+    assert kinds[:18] == [*["updated"] * 8, "node-lost", *["updated"] * 8, "pod-slow"]

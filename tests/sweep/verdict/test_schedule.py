@@ -6,8 +6,8 @@ from minik8s.sweep.verdict.schedule import Attempt, RunSchedule, with_samples_fi
 LOST = parse("lost:create:services:default/web:1")
 
 
-def schedule(clusters: int, first_runs: int, repetitions: int) -> RunSchedule:
-    runs = RunSchedule(clusters, run_s=4, recover_s=90)
+def schedule(clusters: int, first_runs: int, repetitions: int, clusters_max: int = 0) -> RunSchedule:
+    runs = RunSchedule(clusters, run_s=4, recover_s=90, clusters_max=clusters_max)
     runs.add([*(Attempt(None) for _ in range(repetitions)), *(Attempt(LOST) for _ in range(first_runs))])
     return runs
 
@@ -42,7 +42,13 @@ def test_a_slow_kind_at_the_end_of_the_plan_counts_from_the_start() -> None:
 
 
 def test_more_clusters_start_only_while_the_cpus_are_idle_and_runs_wait() -> None:
-    runs = schedule(8, 80, 0)
-    assert [runs.grow(idle_share, 16) for idle_share in (0.1, 0.5, 0.5, 0.5)] == [0, 4, 4, 0]
-    assert len([*runs.start(0)]) == 16
-    assert (schedule(8, 1, 0).grow(0.9, 16), schedule(8, 80, 0).grow(0.9, 0)) == (1, 0)
+    runs, started = schedule(8, 80, 0, clusters_max=16), []
+    for idle_share in (0.1, 0.5, 0.5, 0.5):
+        runs.grow(idle_share)
+        started.append(len([*runs.start(0)]))
+    assert started == [8, 4, 4, 0]
+
+
+def test_another_cluster_takes_the_place_of_a_repetition_that_waits() -> None:
+    runs = schedule(4, 80, 80, clusters_max=10)
+    assert [len([*runs.start(now_s)]) for now_s in (0, 5, 10, 20, 30)] == [4, 0, 4, 1, 0]

@@ -33,8 +33,7 @@ def test_a_result_that_occurs_again_has_a_cause() -> None:
     tried = trials(*["Running"] * 5)
     assert not tried.add_first_run(LOST, run())
     assert tried.add_first_run(SLOW, run("Pending"))
-    assert repeat(tried) == [(SLOW, 2)]
-    assert repeat(tried) == []
+    assert [repeat(tried) for _ in range(3)] == [[(SLOW, 1)], [(SLOW, 1)], []]
     tried.add_first_run(KILLED, run("Pending"))
     assert repeat(tried) == []
     ((cause, alike, by_chance),) = tried.causes
@@ -67,7 +66,25 @@ def test_the_disturbance_that_explains_a_result_best_is_repeated() -> None:
     assert repeat(tried) == []
     tried.add_first_run(SLOW, run("Pending"))
     assert [[each.disturbance for each in alike] for alike in tried.pending_effects] == [[LOST, SLOW]]
-    assert repeat(tried) == [(SLOW, 2)]
+    assert repeat(tried) == [(SLOW, 1)]
+
+
+def test_after_one_recovery_the_other_disturbances_with_that_effect_are_repeated_together() -> None:
+    tried = trials(*["Running"] * 5)
+    for each in (SLOW, LOST, KILLED):
+        tried.add_first_run(each, run("Pending"))
+    assert repeat(tried, "Running") == [(SLOW, 1)]
+    (lost, _), (killed, _) = tried.next_repetitions()
+    tried.add_repetition(killed, run("Pending"))
+    tried.add_repetition(lost, run("Running"))
+    while repeated := repeat(tried):
+        assert {each for each, _ in repeated} == {KILLED}
+    assert [cause.disturbance for cause, _, _ in tried.causes] == [KILLED]
+
+
+def test_all_outdated_fields_of_an_object_are_one_effect() -> None:
+    pod = ObjectId(("Pod", "default", "web"))
+    assert len({effect_key(Difference("outdated", 0, pod, path)) for path in ("spec.a", "spec.b")}) == 1
 
 
 def test_result_that_never_recurs_has_no_cause() -> None:

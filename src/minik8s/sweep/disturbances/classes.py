@@ -1,6 +1,7 @@
 """The classes of disturbances that a sweep knows: their plan, their IDs, and their descriptions."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable
 
 from msgspec.structs import replace
@@ -51,10 +52,12 @@ ALL_KINDS = tuple(dict.fromkeys([*KINDS, *INJECTIONS]))
 GROUPS = {each.group: [kind for kind in ALL_KINDS if INJECTIONS[kind].group == each.group] for each in CLASSES}
 _LIKELIEST = (
     *("upgraded", "idle-restart", "namespace-deleted", "long-name", "namesake", "sidecar", "deleted", "edited"),
-    *("error", "lost", "killed", "conflict", "early-deletion", "recreated", "updated", "slow", "failing", "late"),
-    "restarted",
+    *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "updated", "changed"),
+    *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),
 )
 """The kinds that break programs most often for the time that they take, in this order."""
+_TURN = 8
+"""After this many disturbances of one kind, it is the turn of the next kind."""
 _PLACE = r":(?P<resource>[^:]+):(?P<namespace>[^:/]*)/(?P<name>.*?)"
 _PATTERNS = {
     "request": rf":(?P<start>start/)?(?P<verb>\w+){_PLACE}:(?P<number>[1-9]\d*)",
@@ -81,8 +84,12 @@ def plan_all(undisturbed: UndisturbedRuns) -> list[Disturbance]:
 
 def likeliest_first(planned: Iterable[Disturbance]) -> list[Disturbance]:
     """Return disturbances in the order in which they are likely to find something that the others before have not."""
-    kinds = [*_LIKELIEST, *ALL_KINDS]
-    return sorted(planned, key=lambda each: (each.moment.number, kinds.index(each.kind)))
+    kinds, counts, ranks = [*_LIKELIEST, *ALL_KINDS], Counter[str](), {}
+    for each in sorted(planned, key=lambda each: each.moment.number):
+        turn = counts[each.kind] // _TURN + (each.kind not in _LIKELIEST)
+        ranks[each] = each.moment.number + turn, kinds.index(each.kind)
+        counts[each.kind] += 1
+    return sorted(ranks, key=ranks.__getitem__)
 
 
 def cause(disturbance: Disturbance) -> str:

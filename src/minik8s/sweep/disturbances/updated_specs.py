@@ -36,11 +36,16 @@ def crash(log: Sequence[str], usual: Sequence[str], exit_codes: Sequence[int]) -
 def left_from_update(differences: Sequence[Difference]) -> list[Difference]:
     """Return the differences between an update and a creation, each of a kind that tells whether it does harm."""
     return [
-        # Additional labels and annotations are harmless elsewhere.
-        replace(each, kind="outdated") if each.kind == "changed" and MARK in each.path else each
+        replace(each, kind="outdated") if _is_outdated(each) else each
         for each in differences
         if not (each.object.kind in _KEPT_ON_PURPOSE and each.kind in ("extra", "left", "changed"))
     ]
+
+
+def _is_outdated(difference: Difference) -> bool:
+    # Additional labels and annotations are harmless elsewhere.
+    is_set_by_program = is_harmful(difference) and not difference.path.startswith("status.")
+    return difference.kind == "changed" and (MARK in difference.path or is_set_by_program)
 
 
 class UpdatedSpec(Interference):

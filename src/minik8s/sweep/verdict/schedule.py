@@ -1,7 +1,7 @@
 """Decides which run a free cluster makes next, and estimates the time that is left. Pure.
 
-A repetition mostly waits for a program that does not recover. It begins at once, so that other runs use this time, but
-repetitions get at most half of the clusters while other runs are left.
+A repetition mostly waits for a program that does not recover, and needs no CPU meanwhile. So another cluster takes its
+place, up to the greatest number of clusters. Repetitions get at most half of these while other runs are left.
 """
 
 import zlib
@@ -50,10 +50,12 @@ class Attempt:
 class RunSchedule:
     """The runs of a sweep that wait for a cluster, and those that have one."""
 
-    def __init__(self, clusters: int, run_s: float, recover_s: float, *, has_budget: bool = False) -> None:
-        """`run_s`: how long an undisturbed run takes. With a budget, there may be no end at which to repeat runs."""
-        self._clusters, self._recover_s = clusters, recover_s
-        self._repetitions_max = max(clusters // 2, int(has_budget))
+    def __init__(
+        self, clusters: int, run_s: float, recover_s: float, *, clusters_max: int = 0, has_budget: bool = False
+    ) -> None:
+        """`run_s`: how long a first run may take. With a budget, there may be no end at which to repeat runs."""
+        self._working_max, self._clusters_max, self._recover_s = clusters, max(clusters, clusters_max), recover_s
+        self._repetitions_max = max(self._clusters_max // 2, int(has_budget))
         self._first_runs, self._repetitions = deque[Attempt](), deque[Attempt]()
         self._running: dict[Attempt, tuple[float, bool]] = {}  # with its start, and whether it is patient
         self._run_s = run_s
@@ -64,16 +66,14 @@ class RunSchedule:
         for each in attempts:
             (self._repetitions if each.is_repetition else self._first_runs).append(each)
 
-    def grow(self, idle_share: float, clusters_max: int) -> int:
-        """Use more clusters if runs wait for one although the CPUs are idle. Returns how many more."""
-        wanted = int(self._clusters * idle_share) if idle_share > _IDLE_MIN else 0
-        more = max(0, min(wanted, clusters_max - self._clusters, len(self._first_runs) + len(self._repetitions)))
-        self._clusters += more
-        return more
+    def grow(self, idle_share: float) -> None:
+        """Let more runs work at the same time if the CPUs are idle although runs wait for a cluster."""
+        if idle_share > _IDLE_MIN and (self._first_runs or self._repetitions):
+            self._working_max = min(int(self._working_max * (1 + idle_share)), self._clusters_max)
 
     def start(self, now_s: float) -> Iterator[Attempt]:
         """Yield the runs that begin now."""
-        while len(self._running) < self._clusters and (self._first_runs or self._repetitions):
+        while (self._first_runs or self._repetitions) and self._has_free_cluster(now_s):
             has_room = sum(each.is_repetition for each in self._running) < self._repetitions_max
             attempt = ((self._repetitions if has_room else None) or self._first_runs or self._repetitions).popleft()
             self._running[attempt] = now_s, attempt.is_patient
@@ -104,7 +104,14 @@ class RunSchedule:
 
         times_s = [left_s(each, now_s - begun_s, is_patient) for each, (begun_s, is_patient) in self._running.items()]
         times_s += [left_s(each, 0.0, each.is_patient) for each in (*self._first_runs, *self._repetitions)]
-        return max([sum(times_s) / self._clusters, *times_s])
+        waiting_s = self._recover_s * sum(each.is_patient for each in self.left)
+        return max([(sum(times_s) - waiting_s) / self._working_max, sum(times_s) / self._clusters_max, *times_s])
+
+    def _has_free_cluster(self, now_s: float) -> bool:
+        waiting = sum(
+            is_patient and now_s - begun_s > 2 * self._run_s for begun_s, is_patient in self._running.values()
+        )
+        return len(self._running) < min(self._working_max + waiting, self._clusters_max)
 
 
 def with_samples_first(planned: Sequence[Disturbance], start: int) -> list[Disturbance]:

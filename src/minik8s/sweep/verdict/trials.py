@@ -25,8 +25,8 @@ def effect_key(difference: Difference) -> Effect:
     target = difference.object.kind, difference.object.name  # Programs treat their copies in all namespaces alike.
     if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
         return "additional", target
-    if difference.kind == "endless":
-        return "endless", target
+    if difference.kind in ("endless", "outdated"):  # One cause affects many fields.
+        return difference.kind, target
     actual = difference.actual if difference.kind == "changed" else ""
     return difference.kind, difference.phase, target, difference.path, actual
 
@@ -36,7 +36,7 @@ def probability(seen: int, runs: int, chance: float) -> float:
     return sum(comb(runs, n) * chance**n * (1 - chance) ** (runs - n) for n in range(seen, runs + 1))
 
 
-@dataclass
+@dataclass(eq=False)
 class Trial:
     """A disturbed run that ended differently from undisturbed ones, and its repetitions with the same disturbance."""
 
@@ -134,6 +134,9 @@ class Trials:
     def _judge(self, trial: Trial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
         group = self._groups[trial.effect]
+        if trial in group.trials and not (trial.seen or trial.error):
+            group.trials.remove(trial)
+            group.unconfirmed.append(trial)
         if trial.waiting or group.current is not trial:
             return False
         failed = trial.runs - trial.seen
@@ -151,26 +154,29 @@ class Trials:
         """Return which runs to repeat now, and how often."""
         found = []
         earliest = min(map(self._order.__getitem__, self._missing), default=len(self._order))
-        for group in self._groups.values():
-            if group.cause or (group.current and group.current.waiting):
-                continue
-            if group.current is None:
-                first = min(group.trials, key=lambda trial: self._order[trial.disturbance], default=None)
-                if first is None or self._order[first.disturbance] > earliest:
-                    continue  # A disturbance that explains it better may have the same effect.
+        for group in (group for group in self._groups.values() if not group.cause):
+            first = min(group.trials, key=lambda trial: self._order[trial.disturbance], default=None)
+            # Until the earlier disturbances are tried, one that explains the effect better may follow.
+            if group.current is None and first and self._order[first.disturbance] <= earliest:
                 group.current = first
-                group.trials.remove(group.current)
-            trial = group.current
-            count = 1
-            # A result that also occurs by chance is rarely caused by the first disturbance that shows it.
-            if trial.runs or not (group.by_chance or group.unconfirmed):
-                while trial.runs + count < _REPETITIONS_MAX and not self._is_cause(
-                    group, trial.seen + count, trial.runs + count
-                ):
-                    count += 1
+                group.trials.remove(first)
+            if group.current and not group.current.waiting:
+                found.append((group.current, self._repetitions_needed(group, group.current)))
+            if group.unconfirmed and not group.by_chance:
+                # The programs recover from this effect after a pause. The other disturbances need not wait in turn.
+                found += [(each, 1) for each in group.trials if not (each.runs or each.waiting or each.error)]
+        for trial, count in found:
             trial.waiting = count
-            found.append((trial, count))
         return found
+
+    def _repetitions_needed(self, group: _Group, trial: Trial) -> int:
+        """Return how many repetitions would confirm a cause. The first one is made alone, as it takes long."""
+        count = 1
+        while 0 < trial.runs < _REPETITIONS_MAX - count and not self._is_cause(
+            group, trial.seen + count, trial.runs + count
+        ):
+            count += 1
+        return count
 
     @property
     def causes(self) -> list[tuple[Trial, list[Disturbance], int]]:
