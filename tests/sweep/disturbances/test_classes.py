@@ -11,8 +11,9 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.classes import GROUPS, cause, likeliest_first, parse, plan_all
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.fast_user import EarlyChange, missed_effects
+from minik8s.sweep.disturbances.field_values import other_text
 from minik8s.sweep.disturbances.judging import is_derived, refusal
-from minik8s.sweep.disturbances.lost_objects import edited_field
+from minik8s.sweep.disturbances.lost_objects import EvictedPod, edited_field
 from minik8s.sweep.disturbances.other_names import Namesake, left_in_namespace, missing_kinds
 from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten
 from minik8s.sweep.disturbances.second_faults import SecondFaults
@@ -305,3 +306,18 @@ def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
     updates = [parse(f"updated:Website:default/web:spec.replicas={number}") for number in range(50)]
     kinds = [each.kind for each in likeliest_first([*updates, parse("pod-slow"), parse("node-lost")])]
     assert kinds[:18] == [*["updated"] * 8, "node-lost", *["updated"] * 8, "pod-slow"]
+
+
+@pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("Stopped", "abandoned")])
+def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
+    run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
+    eviction = EvictedPod(parse("pod-evicted:Pod:default/web-0"), run)
+    run.events.return_value, run.documents.return_value, run.recover.return_value = [], [website], False
+    run.differences.return_value = [Difference("missing", 0, eviction.target)]
+    found = eviction.conclude(StepEnd(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
+    assert [each.kind for each in found] == [kind]
+
+
+def test_an_enumeration_of_kubernetes_gets_another_valid_value() -> None:
+    fields = ("imagePullPolicy", "Always"), ("protocol", "TCP"), ("text", "TCP")
+    assert [other_text(*each, {"type": "string"}) for each in fields] == ["IfNotPresent", "UDP", "TCP2"]

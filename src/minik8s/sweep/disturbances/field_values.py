@@ -10,6 +10,20 @@ BROKEN_IMAGE = f"registry.invalid/{MARK}"
 """No node can pull it, not even a simulated one."""
 _PREFERENCE = {"matchExpressions": [{"key": MARK, "operator": "DoesNotExist"}]}
 _AFFINITY = {"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 1, "preference": _PREFERENCE}]}
+_OTHER_CONSTANTS = {
+    "IfNotPresent": "Always",
+    "Always": "IfNotPresent",
+    "Never": "IfNotPresent",
+    "ClusterIP": "NodePort",
+    "NodePort": "ClusterIP",
+    "LoadBalancer": "ClusterIP",
+    "TCP": "UDP",
+    "UDP": "TCP",
+    "HTTP": "HTTPS",
+    "HTTPS": "HTTP",
+}
+"""Many schemas describe these enumerations of Kubernetes as plain strings."""
+_ENUMERATIONS = ("pullpolicy", "type", "protocol", "scheme")
 
 
 def addition(name: str, schema: Document) -> Any:
@@ -37,6 +51,8 @@ def other_text(name: str, value: str, schema: Document) -> str | None:
     """Return another value for a string that is set; None if the schema restricts it."""
     if {"enum", "pattern", "format", "maxLength"} & schema.keys() or schema.get("type") != "string":
         return None
+    if name.lower().endswith(_ENUMERATIONS) and value in _OTHER_CONSTANTS:
+        return _OTHER_CONSTANTS[value]
     is_untagged_image = is_image(name) and ":" not in value
     return f"{value}:2" if is_untagged_image else f"{value}2"
 

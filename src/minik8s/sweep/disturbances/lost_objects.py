@@ -18,6 +18,7 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.problems import custom_resources, is_ready, status_text
 
 _PER_KIND = 3
 """Further objects of the same kind are usually made by the same code."""
@@ -167,3 +168,12 @@ class EvictedPod(DeletedObject):
     def damage(self, document: Document) -> None:
         self.run.client.evict(document)
         self.run.wait_for_change("pods")
+
+    def conclude(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+        """Every cluster evicts pods. A program need not replace them, but must not pretend that they run."""
+        found, resources = super().conclude(end, differences), custom_resources(self.run.documents())
+        is_abandoned = [each.kind for each in found] == ["abandoned"] and self.is_damaged()
+        if is_abandoned and resources and all(map(is_ready, resources)):
+            how = f"although the status of its resource stays {status_text(resources[0])}"
+            return [Difference("unrepaired", end.phase, self.target, actual=how)]
+        return found

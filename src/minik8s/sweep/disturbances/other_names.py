@@ -181,7 +181,7 @@ class LongName(Interference):
         ):
             self.give_up("the program ignores a resource with another name")
         elif differences and errors:
-            differences = [Difference("invalid", end.phase, actual=errors[-1])]
+            differences = [Difference("invalid", end.phase, actual=errors[-1], error=errors[-1])]
         return super().conclude(end, differences)
 
 

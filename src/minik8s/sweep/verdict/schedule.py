@@ -64,7 +64,10 @@ class RunSchedule:
     def add(self, attempts: Iterable[Attempt]) -> None:
         """Let runs wait for a cluster."""
         for each in attempts:
-            (self._repetitions if each.is_repetition else self._first_runs).append(each)
+            if each.is_repetition and not each.is_patient:  # It is short, and completes a finding.
+                self._repetitions.appendleft(each)
+            else:
+                (self._repetitions if each.is_repetition else self._first_runs).append(each)
 
     def grow(self, idle_share: float) -> None:
         """Let more runs work at the same time if the CPUs are idle although runs wait for a cluster."""
