@@ -125,7 +125,8 @@ class Disturbing:
         elif self._race_error and not self._patient_runs:
             result.not_tried.append(NotTried(_RACES, self._race_error))
         if self.planned and not (result.disturbances or result.not_tried):
-            result.not_tried.append(NotTried("all disturbances", "none of them took effect"))
+            why = "none of them took effect" if result.tried else "the budget ended before the first one"
+            result.not_tried.append(NotTried("all disturbances", why))
 
     def _races(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the races of the programs, without those that a disturbance explains."""
