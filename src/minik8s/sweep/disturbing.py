@@ -116,7 +116,10 @@ class Disturbing:
     def _account_for_the_rest(self) -> None:
         result, left = self.result, self._schedule.left
         result.over_budget = [each.disturbance for each in left if each.disturbance and not each.trial]
+        reported = {each.id for each in result.findings}  # A race also shows in disturbed runs.
         for first, *others in self._trials.pending_effects:
+            if main_difference(first.differences).id in reported:
+                continue
             alike = f", also after {counted(len(others), 'other disturbance')}" if others else ""
             text = f"the budget did not suffice to confirm that {effect(first.differences)}{alike}"
             result.not_tried.append(NotTried(first.disturbance.id, text))

@@ -61,3 +61,9 @@ def test_keys_that_only_some_runs_have_are_not_generated() -> None:
     runs = [[workflow("one" if number % 2 else "other", "main")] for number in range(5)]
     names = Names([["a"]] * 5, runs)
     assert "status.children.one.kind" in names.fields(*runs[1])
+
+
+def test_the_order_of_strings_counts_in_a_spec_and_not_in_a_status() -> None:
+    assert fields({"status": {"namespaces": ["a", "b"]}}) == fields({"status": {"namespaces": ["b", "a"]}})
+    assert fields({"status": {"namespaces": ["a", "b"]}}) != fields({"status": {"namespaces": ["a"]}})
+    assert fields({"spec": {"args": ["a", "b"]}}) != fields({"spec": {"args": ["b", "a"]}})

@@ -111,6 +111,9 @@ def _flat(value: Any, path: str, comparable_key: Callable[[str, str], str]) -> I
             if name not in _VOLATILE:
                 key = "*" if _UID.fullmatch(name) else comparable_key(path, name)
                 yield from _flat(part, f"{path}.{key}" if path else key, comparable_key)
+    elif isinstance(value, list) and path.startswith("status.") and all(isinstance(each, str) for each in value):
+        for each in value:  # Programs often fill such a list from a set.
+            yield from _flat(each, f"{path}[*]", comparable_key)
     elif isinstance(value, list) and value:
         for name, part in named_items(value):
             if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
