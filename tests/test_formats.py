@@ -8,12 +8,12 @@ from tests.test_tidy import PACKAGE, ROOT
 
 def test_the_table_has_every_format_as_the_code_has_it():
     rows = re.findall(r"^\|[^|]*\| (\d+) \| `([\w/]+)` (\w+) \|", (ROOT / "docs/upgrades.md").read_text(), re.MULTILINE)
-    told = {(module, constant): int(number) for number, module, constant in rows}
+    documented = {(module, constant): int(number) for number, module, constant in rows}
     found = {}
     for path in PACKAGE.rglob("*.py"):
         module = str(path.relative_to(PACKAGE).with_suffix(""))
-        if re.search(r"^FORMAT = ", path.read_text(), re.MULTILINE) or (module, "PROTOCOLS") in told:
-            constant = "PROTOCOLS" if (module, "PROTOCOLS") in told else "FORMAT"
+        if re.search(r"^FORMAT = ", path.read_text(), re.MULTILINE) or (module, "PROTOCOLS") in documented:
+            constant = "PROTOCOLS" if (module, "PROTOCOLS") in documented else "FORMAT"
             value = getattr(importlib.import_module("minik8s." + module.replace("/", ".")), constant)
             found[module, constant] = value[-1] if constant == "PROTOCOLS" else value
-    assert told == found
+    assert documented == found

@@ -55,11 +55,11 @@ ALLOWED = {
     "testing": {"install", "ui", "timeline", "cluster", "kubectl", "api", "kit"},
 }
 # Siblings that meet only at the API or at CRI, never by import.
-STRANGERS = {
+INDEPENDENT = {
     "control": {"apiserver", "scheduler", "controllers", "metrics", "cloud", "storage"},
     "node": {"kubelet", "runtime", "cni", "proxy", "policy", "dns", "ingress", "disks"},
 }
-# Package → its rooms (folders and files), bottom first: a room imports from those before it. The star is the place of
+# Package → its parts (folders and files), bottom first: a part imports from those before it. The star is the place of
 # all that are not named: what is before it imports none of them, and they import nothing that is after it.
 ORDER = {
     "api": "kind encoding * syntax kinds patches nodes compute_resources volumes fault_injection",
@@ -169,11 +169,11 @@ def imports(tree: ast.Module) -> list[tuple[str, int]]:
     return found
 
 
-def layer_faults(place: str, tree: ast.Module) -> list[str]:
+def layer_violations(place: str, tree: ast.Module) -> list[str]:
     """Imports in the module at `place` that break the layers."""
     own, _, rest = place.partition("/")
     own, part = own.removesuffix(".py"), rest.split("/")[0].removesuffix(".py")
-    faults = []
+    violations = []
     for name, line in imports(tree):
         parts = name.split(".")
         if parts[0] != "minik8s" or len(parts) < 2:
@@ -183,21 +183,21 @@ def layer_faults(place: str, tree: ast.Module) -> list[str]:
         if own == "old_definitions":
             continue  # No module imports it.
         if parts[1] != own and parts[1] not in ALLOWED.get(own, set()):
-            faults.append(f"{place}:{line}: {own} must not import {parts[1]}; it may import {sorted(ALLOWED[own])}")
-        strangers = STRANGERS.get(own, set())
-        if parts[1] == own and len(parts) > 2 and part in strangers and parts[2] in strangers - {part}:
-            faults.append(f"{place}:{line}: {part} and {parts[2]} meet at the API, not by import")
-    return faults
+            violations.append(f"{place}:{line}: {own} must not import {parts[1]}; it may import {sorted(ALLOWED[own])}")
+        independent = INDEPENDENT.get(own, set())
+        if parts[1] == own and len(parts) > 2 and part in independent and parts[2] in independent - {part}:
+            violations.append(f"{place}:{line}: {part} and {parts[2]} meet at the API, not by import")
+    return violations
 
 
 def test_packages_import_only_from_lower_layers():
-    assert [fault for place, tree in modules() for fault in layer_faults(place, tree)] == []
+    assert [violation for place, tree in modules() for violation in layer_violations(place, tree)] == []
 
 
 def test_layer_check_detects_a_violation():
-    assert "store must not import api" in layer_faults("store/x.py", ast.parse("from minik8s.api import errors"))[0]
-    assert layer_faults("node/proxy/x.py", ast.parse("import minik8s.node.kubelet.runtime.cri"))
-    assert not layer_faults("node/proxy/x.py", ast.parse("import minik8s.client.informer"))
+    assert "store must not import api" in layer_violations("store/x.py", ast.parse("from minik8s.api import errors"))[0]
+    assert layer_violations("node/proxy/x.py", ast.parse("import minik8s.node.kubelet.runtime.cri"))
+    assert not layer_violations("node/proxy/x.py", ast.parse("import minik8s.client.informer"))
 
 
 def names_imported(tree: ast.Module) -> Iterator[tuple[str, int]]:
@@ -221,23 +221,23 @@ def imported() -> dict[str, dict[str, int]]:
     return found
 
 
-def rooms_in_order(package: str) -> dict[str, int]:
-    """The rooms of a package that have a place, and its number; `*` is that of the others."""
-    return {room: number for number, room in enumerate(ORDER[package].split())}
+def parts_in_order(package: str) -> dict[str, int]:
+    """The parts of a package that have a place, and its number; `*` is that of the others."""
+    return {part: number for number, part in enumerate(ORDER[package].split())}
 
 
 def upward_imports(package: str, imports_of: dict[str, dict[str, int]]) -> Iterator[str]:
-    """Imports within a package from a room that comes later."""
-    places = rooms_in_order(package)
+    """Imports within a package from a part that comes later."""
+    places = parts_in_order(package)
     for module, targets in imports_of.items():
         for target, line in targets.items():
             if not (module.startswith(f"{package}/") and target.startswith(f"{package}/")):
                 continue
-            room, other = (each.removeprefix(f"{package}/").split("/")[0] for each in (module, target))
-            if room != other and places.get(other, places.get("*", -1)) > places.get(room, places.get("*", -1)):
+            part, other = (each.removeprefix(f"{package}/").split("/")[0] for each in (module, target))
+            if part != other and places.get(other, places.get("*", -1)) > places.get(part, places.get("*", -1)):
                 yield (
-                    f"{module}.py:{line}: {room} comes before {other} in {package}, so it must not import {target}. "
-                    f"Move what both need into a room before them, hand it in, or name a Protocol of what is needed"
+                    f"{module}.py:{line}: {part} comes before {other} in {package}, so it must not import {target}. "
+                    f"Move what both need into a part before them, hand it in, or name a Protocol of what is needed"
                 )
 
 
@@ -259,24 +259,24 @@ def circles(imports_of: dict[str, dict[str, int]]) -> list[str]:
 
 
 def test_modules_of_a_package_follow_their_declared_order():
-    assert [fault for package in ORDER for fault in upward_imports(package, imported())] == []
+    assert [violation for package in ORDER for violation in upward_imports(package, imported())] == []
 
 
 def test_every_module_has_a_place_in_the_order():
     folders = [Path(place).parent for place, _ in modules() if place.endswith("/__init__.py") and place.count("/") > 1]
-    without_star = {package for package in ORDER if "*" not in rooms_in_order(package)}
+    without_star = {package for package in ORDER if "*" not in parts_in_order(package)}
     files = [Path(place).with_suffix("") for place in imported() if Path(place).parent.as_posix() in without_star]
     lost = [
-        f"say in ORDER where {room.name} stands among the rooms of {room.parent}"
-        for room in sorted({*folders, *files})
-        if (package := room.parent.as_posix()) not in STRANGERS
-        and (package not in ORDER or room.name not in rooms_in_order(package))
+        f"say in ORDER where {part.name} stands among the parts of {part.parent}"
+        for part in sorted({*folders, *files})
+        if (package := part.parent.as_posix()) not in INDEPENDENT
+        and (package not in ORDER or part.name not in parts_in_order(package))
     ]
     gone = [
-        f"ORDER has a place for {package}/{room}, which is not there"
+        f"ORDER has a place for {package}/{part}, which is not there"
         for package in ORDER
-        for room in rooms_in_order(package).keys() - {"*"}
-        if not is_there(f"{package}/{room}", PACKAGE)
+        for part in parts_in_order(package).keys() - {"*"}
+        if not is_there(f"{package}/{part}", PACKAGE)
     ]
     assert lost + gone == []
 
@@ -287,8 +287,8 @@ def test_no_modules_import_each_other():
 
 def test_order_check_detects_a_violation():
     upward = {"control/apiserver/request/users": {"control/apiserver/authn/service_account_tokens": 7}}
-    (fault,) = upward_imports("control/apiserver", upward)
-    assert fault.startswith("control/apiserver/request/users.py:7: request comes before authn")
+    (violation,) = upward_imports("control/apiserver", upward)
+    assert violation.startswith("control/apiserver/request/users.py:7: request comes before authn")
     assert not [*upward_imports("control/apiserver", {"control/apiserver/server": {"control/apiserver/core": 1}})]
 
 
@@ -314,7 +314,7 @@ def test_only_raft_imports_pysyncobj():
 
 def test_time_and_randomness_are_injected():
     banned = {"time", "uuid"}
-    faults = [
+    violations = [
         f"{place}:{line}: take a kit.clock.Clock or a random.Random instead of importing {name}"
         for place, tree in modules()
         for name, line in imports(tree)
@@ -331,10 +331,10 @@ def test_time_and_randomness_are_injected():
                 dotted = f"{node.value.id}.{node.attr}"
                 # The class random.Random names a type; the module's functions share hidden state.
                 if node.value.id == "random" and node.attr != "Random":
-                    faults.append(f"{place}:{node.lineno}: {dotted}: take a random.Random")
+                    violations.append(f"{place}:{node.lineno}: {dotted}: take a random.Random")
                 if dotted == "os.environ":
-                    faults.append(f"{place}:{node.lineno}: the environment is read in cli/ and cluster/ only")
-    assert faults == []
+                    violations.append(f"{place}:{node.lineno}: the environment is read in cli/ and cluster/ only")
+    assert violations == []
 
 
 def test_tests_use_the_shared_clock_wait_and_import_helpers():
@@ -344,14 +344,14 @@ def test_tests_use_the_shared_clock_wait_and_import_helpers():
         r"^ *def (now|monotonic)_s\(": "take a tests.clocks.HandClock",
         r"^ +while (?!True).*:\n *(await )?(\w+\.)?sleep\((?!0\))[\d.]+\)$": "wait with tests.waiting: await until(…)",
     }
-    faults = [
+    violations = [
         f"{path.relative_to(ROOT)}: {found[0].strip()}: {what}"
         for path in sorted((ROOT / "tests").rglob("*.py"))
         if path.name != "clocks.py"
         for pattern, what in instead.items()
         for found in re.finditer(pattern, path.read_text(), re.MULTILINE)
     ]
-    assert faults == []
+    assert violations == []
 
 
 def twice(text: str) -> list[str]:
@@ -374,14 +374,14 @@ def test_no_cancellation_is_lost():
 
 def test_no_dangerous_functions_are_called():
     banned = re.compile(r"(?<!def )\b(pickle\.loads?|yaml\.(load|unsafe_load)|shell=True|eval\(|exec\(|os\.system)\b")
-    faults = [
+    violations = [
         f"{path.relative_to(ROOT)}:{number}: {line.strip()}"
         for path in sorted(PACKAGE.rglob("*.py"))
         if "wire" not in path.parts
         for number, line in enumerate(path.read_text().splitlines(), 1)
         if banned.search(line) and not line.lstrip().startswith(("#", '"'))
     ]
-    assert faults == []
+    assert violations == []
 
 
 def test_http_clients_share_limits_and_trust_and_use_no_user_credentials():
@@ -390,22 +390,22 @@ def test_http_clients_share_limits_and_trust_and_use_no_user_credentials():
         r"\btrust_env\b": "it sends passwords of ~/.netrc: name proxies by kit.proxies",
         r"\bcreate_default_context\(": "make it with kit.tls.trusting",
     }
-    faults = [
+    violations = [
         f"{path.relative_to(ROOT)}: {found[0]}: {what}"
         for path in sorted(PACKAGE.rglob("*.py"))
         if path.relative_to(PACKAGE).as_posix() not in ("kit/net/http_client.py", "kit/crypto/tls.py")
         for pattern, what in instead.items()
         for found in re.finditer(pattern, path.read_text())
     ]
-    assert faults == []
+    assert violations == []
 
 
 def test_subprocesses_do_not_import_from_their_working_directory():
     lines = ((path, line) for path in PACKAGE.rglob("*.py") for line in path.read_text().splitlines())
-    faults = [
+    violations = [
         f"{path.relative_to(ROOT)}: {line.strip()}" for path, line in lines if re.search(r'executable, "-[cm]', line)
     ]
-    assert faults == [], "begin with kit.python.PYTHON"
+    assert violations == [], "begin with kit.python.PYTHON"
 
 
 def test_only_four_packages_are_shared():
@@ -481,18 +481,18 @@ def test_pages_contain_no_dates():
 
 
 def test_links_in_pages_lead_to_files_and_headings():
-    faults = []
+    violations = []
     for page in (*PAGES, ROOT / "CHANGELOG.md"):
         for target in re.findall(r"\]\((?!https?:)([^)\s]+)\)", prose(page)):
             path, _, anchor = target.partition("#")
             place = (page.parent / path).resolve() if path else page
             if not place.exists() or (anchor and anchor not in anchors(place)):
-                faults.append(f"{page.relative_to(ROOT)}: {target}")
+                violations.append(f"{page.relative_to(ROOT)}: {target}")
         sections = re.findall(r"^(?:#+ |\*\*)([^*\n]+)", prose(page), re.MULTILINE)
         for name in re.findall(r"see «([^»]+)»", prose(page)):
             if not any(section.startswith(name) for section in sections):
-                faults.append(f"{page.relative_to(ROOT)}: see «{name}»")
-    assert faults == []
+                violations.append(f"{page.relative_to(ROOT)}: see «{name}»")
+    assert violations == []
 
 
 def test_the_index_of_the_docs_lists_every_page():
@@ -539,10 +539,10 @@ def names_of_tests() -> frozenset[str]:
 
 def test_names_in_pages_are_those_of_modules_and_tests():
     written_by_readers = ROOT / "docs/extending.md"  # `test_extending` follows what stands there.
-    faults = [
+    violations = [
         f"{page.relative_to(ROOT)}: {name}" for page in PAGES if page != written_by_readers for name in lost_names(page)
     ]
-    assert faults == []
+    assert violations == []
 
 
 def test_the_guide_to_the_source_leads_to_files_that_exist():

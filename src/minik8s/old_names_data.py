@@ -1953,6 +1953,12 @@ NAMES: dict[str, dict[str, str]] = {
     "timeline.secrets": {"without_values": "old_definitions.without_values"},
 }
 ATTRIBUTES: dict[str, dict[str, str]] = {
+    "cluster.doctor": {"MachineFacts.disks_fault": "disks_error", "MachineFacts.namespaces_fault": "namespaces_error"},
+    "control.apiserver.admission.dynamic.expressions": {"Conditions.fault": "compile_error"},
+    "control.apiserver.admission.dynamic.policies": {"AdmissionPolicy.fault": "compile_error"},
+    "control.apiserver.bodies.patch": {"Patch.faults": "errors"},
+    "control.apiserver.bodies.strict_decoding": {"Findings.faults": "errors"},
+    "control.apiserver.cel.kubernetes": {"Format.faults": "errors_of"},
     "control.apiserver.request.admission": {"AdmissionPlugin.looks_at": "handled_resources"},
     "control.cloud.node": {"addresses(found)": "metadata", "initialize(found)": "metadata"},
     "control.cloud.route": {"is_desired_route(wanted)": "desired", "routes_to_delete(wanted)": "desired"},
@@ -1968,9 +1974,13 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "control.controllers.shared.template_equality": {"first_like(wanted)": "template"},
     "control.controllers.volumes.attach_detach": {"plan(wanted)": "needed"},
     "control.controllers.workloads.deployment_status": {"status_of(found)": "rollout_to"},
-    "control.controllers.workloads.job": {"plan(condemned)": "pending_deletions"},
+    "control.controllers.workloads.job": {"Plan.let_go": "counted", "plan(condemned)": "pending_deletions"},
+    "control.controllers.workloads.job_pod_counts": {"JobPodCounts.let_go": "counted"},
     "control.controllers.workloads.job_status": {"status_of(found)": "counts"},
     "control.controllers.workloads.replicaset": {"plan(condemned)": "pending_deletions"},
+    "control.scheduler.devices.inventory": {"Pool.fault": "error"},
+    "control.scheduler.plugin_functions": {"PluginFunctions.taste": "normalized_score"},
+    "control.scheduler.profile": {"Profile.guests": "user_plugins", "Profile.tastes": "normalized_scores"},
     "control.storage.provisioner": {"volume_for(made)": "created", "volume_mismatch(made)": "created"},
     "kubectl.connection.errors": {
         "CommandError.told": "message",
@@ -1982,4 +1992,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "page(found)": "volumes",
         "size_of(asked)": "capacity_range",
     },
+    "node.ingress.gateway.client_validation": {"ClientAuthorities.fault": "error"},
+    "node.ingress.gateway.render": {"ClusterState.faults": "bind_errors"},
+    "node.ingress.gateway.reports": {"GatewayState.address_fault": "address_error"},
+    "node.runtime.images.logins": {"RegistryCredentials.fault": "error"},
+    "store.errors": {"EtcdError.fault": "kind"},
+    "store.raft.config": {"RaftConfig.max_strangers": "max_unidentified"},
 }

@@ -3,7 +3,7 @@
 Two API servers over one store, one with priority and fairness and one without, take turns. In each round both are
 measured three times: quiet; beside, while the greedy clients load the other server; and busy, while they load this one.
 All run on one machine, so what the clients and a busy server cost everybody there is in «beside», too: `factor` is busy
-by quiet, `queue_factor` busy by beside, which is what waiting in this server costs. Told are the medians of the rounds;
+by quiet, `queue_factor` busy by beside, which is what waiting in this server costs. It prints medians of rounds;
 and the CPU of a request in the API server, when it is quiet, and of the greedy ones with their connections.
 
     scripts/bench fairness

@@ -1,7 +1,7 @@
 """What clients of the API saw of one namespace's ConfigMaps, as the history of a store that holds nothing else. Pure.
 
 The API tells of an object when it changed last, and no more; and other objects change between. So revisions are counted
-anew among the changes of these, and what the API does not say is taken from what its watches told.
+anew among the changes of these, and what the API does not say is taken from what its watches reported.
 """
 
 from bisect import bisect_left, bisect_right
@@ -30,7 +30,7 @@ def of_store(records: Iterable[h.Record]) -> Iterator[h.Record]:
 
 
 class _Numbers:
-    """Revisions of the API ↔ those among the changes that are told here."""
+    """Revisions of the API ↔ those among the changes that are listed here."""
 
     def __init__(self, calls: list[h.Call], watches: list[h.Watch]) -> None:
         events = {
@@ -100,7 +100,7 @@ class _Numbers:
         return h.Event("put", self._kv(event.kv))
 
     def _kv(self, kv: h.KeyValue) -> h.KeyValue:
-        """With its first revision and its version; one that no watch told of has none, and fits nowhere."""
+        """With its first revision and its version; one that no watch reported has none, and fits nowhere."""
         known = self._known.get((kv.key, kv.mod_revision))
         if known and known.value == kv.value:
             return known

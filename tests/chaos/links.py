@@ -1,6 +1,6 @@
 """Proxies between replicas, which the harness can cut in one direction or both.
 
-Each replica is advertised at a proxy's address. Who connects is told by the socket's owner: the proxies look it up in
+Each replica is advertised at a proxy's address. Who connects is shown by the socket's owner: the proxies look it up in
 /proc. A cut link carries nothing and says nothing, as a network that swallows packets; when it is mended, what was
 held back goes on, as TCP would send it again.
 """

@@ -236,8 +236,8 @@ class Load:
             writer = self.clients[0]
             last = writer.machine.there(lambda: writer.put("last")).result()
             wait_until(
-                lambda: all(self.recorder.told.get(one.number, 0) >= last for one in self.watchers),
-                lambda: f"all watches to come to {last}: {self.recorder.told}",
+                lambda: all(self.recorder.delivered_revisions.get(one.number, 0) >= last for one in self.watchers),
+                lambda: f"all watches to come to {last}: {self.recorder.delivered_revisions}",
             )
             wait_until(lambda: not self.unfulfilled(), "all orders to be fulfilled")
         finally:

@@ -52,7 +52,7 @@ class Recorder:
 
     def __init__(self) -> None:
         self.records: list[h.Record] = []  # Appending is atomic.
-        self.told: dict[int, int] = {}
+        self.delivered_revisions: dict[int, int] = {}
         """How far each watcher is."""
 
 
@@ -222,7 +222,7 @@ class Watcher:
                     events = (h.Event(kind, h.KeyValue(meta["name"], value, mod_revision=revision)),)
                 replies.append(h.WatchResponse(time.monotonic(), revision, events))
                 self.next_revision = revision + 1
-                self.recorder.told[self.number] = revision
+                self.recorder.delivered_revisions[self.number] = revision
 
 
 @dataclass

@@ -30,5 +30,5 @@ def test_outage_is_the_time_in_which_no_client_gets_a_response():
 
 
 def test_summary_has_rounded_numbers():
-    told = judge([Asked("b", 1, 2.3456, True, True)], []).as_json()
-    assert (told["asked"], told["unanswered"], told["slowest_s"]) == (1, 0, 1.35)
+    report = judge([Asked("b", 1, 2.3456, True, True)], []).as_json()
+    assert (report["asked"], report["unanswered"], report["slowest_s"]) == (1, 0, 1.35)

@@ -44,7 +44,7 @@ def test_expiring_certificates_are_listed_and_renewed_with_the_kubeconfig(
     assert code == 0
     assert "renewed: admin\n" in printed
     assert "renewed: context minik8s-a" in printed
-    told = yaml.safe_load(file.read_text())
-    assert base64.b64decode(told["users"][0]["user"]["client-certificate-data"]) == admin.cert_file.read_bytes()
-    assert told["current-context"] == "other"
+    written = yaml.safe_load(file.read_text())
+    assert base64.b64decode(written["users"][0]["user"]["client-certificate-data"]) == admin.cert_file.read_bytes()
+    assert written["current-context"] == "other"
     assert call("check")[0] == 0

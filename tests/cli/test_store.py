@@ -26,7 +26,7 @@ def run(*flags: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize(
-    ("flags", "told"),
+    ("flags", "expected"),
     [
         (["--listen-client-urls=ftp://127.0.0.1:1"], "is not http(s)://HOST:PORT"),
         (["--name=a", "--initial-cluster=b=http://127.0.0.1:1"], "has no member 'a'"),
@@ -38,10 +38,10 @@ def run(*flags: str) -> subprocess.CompletedProcess[str]:
         (["--no-such-flag"], "No such option"),
     ],
 )
-def test_wrong_flags_are_refused(flags, told):
+def test_wrong_flags_are_refused(flags, expected):
     done = CliRunner().invoke(main, ["store", *flags])
     assert done.exit_code == 2
-    assert told in done.stderr
+    assert expected in done.stderr
 
 
 @pytest.mark.parametrize("flag", ["--listen-client-urls", "--listen-peer-urls", "--listen-metrics-urls"])

@@ -21,15 +21,15 @@ def configmap(name: str, revision: int, *, uid: str = "", value: str = "") -> Co
     return ConfigMap(metadata=meta, data={"v": value} if value else None)
 
 
-def told(changes) -> list[tuple[str, str]]:
+def summary_of(changes) -> list[tuple[str, str]]:
     return [(change.type, change.key.removeprefix("default/")) for change in changes if change]
 
 
 def test_relist_notifies_handlers_of_the_differences():
     store: Store[ConfigMap] = Store()
-    assert told(store.replace([configmap("a", 1), configmap("b", 2)], 5)) == [("ADDED", "a"), ("ADDED", "b")]
+    assert summary_of(store.replace([configmap("a", 1), configmap("b", 2)], 5)) == [("ADDED", "a"), ("ADDED", "b")]
     changes = store.replace([configmap("b", 7), configmap("c", 8)], 9)
-    assert told(changes) == [("DELETED", "a"), ("MODIFIED", "b"), ("ADDED", "c")]
+    assert summary_of(changes) == [("DELETED", "a"), ("MODIFIED", "b"), ("ADDED", "c")]
     assert store.revision == 9
 
 
@@ -46,7 +46,7 @@ def test_large_list_is_applied_in_batches_with_the_revision_last():
 def test_recreated_object_is_reported_as_deleted_and_added():
     store: Store[ConfigMap] = Store()
     store.replace([configmap("a", 1, uid="old")], 1)
-    assert told(store.replace([configmap("a", 4, uid="new")], 5)) == [("DELETED", "a"), ("ADDED", "a")]
+    assert summary_of(store.replace([configmap("a", 4, uid="new")], 5)) == [("DELETED", "a"), ("ADDED", "a")]
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ def test_events_are_delivered_once_and_in_order(type_, name, revision, expected)
     store: Store[ConfigMap] = Store()
     store.replace([configmap("a", 9)], 10)
     change = store.apply(type_, configmap(name, revision), revision)
-    assert told([change]) == ([expected] if expected else [])
+    assert summary_of([change]) == ([expected] if expected else [])
     assert store.revision == max(10, revision)
 
 

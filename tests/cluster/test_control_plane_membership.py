@@ -42,12 +42,12 @@ def machines() -> Iterator[list[Machine]]:
 @contextmanager
 def writing(machine: Machine) -> Iterator[Path]:
     """A client on that machine; in the file is what was acknowledged."""
-    told = machine.data_directory / "acknowledged"
-    with told.open("w") as output, (machine.data_directory / "writer.log").open("w") as errors:
+    acknowledged_file = machine.data_directory / "acknowledged"
+    with acknowledged_file.open("w") as output, (machine.data_directory / "writer.log").open("w") as errors:
         line = machine.line(sys.executable, "-m", "tests.cluster.writer", str(machine.directory))
         process = subprocess.Popen(line, stdout=output, stderr=errors, cwd=ROOT)
         try:
-            yield told
+            yield acknowledged_file
         finally:
             process.terminate()
             process.wait()
@@ -64,10 +64,10 @@ def small_disk(place: Path) -> Iterator[Path]:
         run(["umount", str(place)])
 
 
-def until_more(told: Path) -> None:
+def until_more(acknowledged_file: Path) -> None:
     """Wait for a write that begins after this."""
-    count = len(told.read_text().splitlines()) + 1
-    wait_until(lambda: len(told.read_text().splitlines()) > count, "writes to go on")
+    count = len(acknowledged_file.read_text().splitlines()) + 1
+    wait_until(lambda: len(acknowledged_file.read_text().splitlines()) > count, "writes to go on")
 
 
 def invite(machine: Machine) -> list[str]:
@@ -143,11 +143,11 @@ def test_the_first_of_three_machines_is_lost_under_load_and_the_others_go_on(mac
     assert outcome.report.acked and outcome.orders and {loss.how for loss in losses.done} == {"cut", "kill"}
 
     lead_to(first, machines)
-    with writing(third) as told:
-        until_more(told)
+    with writing(third) as acknowledged_file:
+        until_more(acknowledged_file)
         first.run("ip", "link", "set", "eth0", "down")
         first.processes()["supervisor"].kill(signal.SIGKILL)
-        until_more(told)
+        until_more(acknowledged_file)
         lead_to(second, machines)
         wait_until(lambda: left_out(third) == 1, "the lost API server to be left out")
         # Others have its cloud controller and its ingress controller, too.
@@ -158,7 +158,7 @@ def test_the_first_of_three_machines_is_lost_under_load_and_the_others_go_on(mac
         (at,) = balancer(third, INGRESSES)
         assert "503" in third.run("curl", "-si", "-H", "Host: web.example", at["ip"])
         print(third.minik8s("remove", FIRST))
-        until_more(told)
+        until_more(acknowledged_file)
 
         # It comes back as a new one, by way of another.
         first.minik8s("down", "--delete")
@@ -167,8 +167,8 @@ def test_the_first_of_three_machines_is_lost_under_load_and_the_others_go_on(mac
         print(first.minik8s(join, *invitation, "--node-name", "a"))
         lead_to(first, machines)
         print(second.minik8s("leave"))
-        until_more(told)
-    acknowledged = set(told.read_text().split())
+        until_more(acknowledged_file)
+    acknowledged = set(acknowledged_file.read_text().split())
     for machine in (first, third):
         assert names(machine, CONFIGMAPS) >= acknowledged
     assert names(first, "/api/v1/nodes") == set()

@@ -10,8 +10,8 @@ _CLOSED = "unshare: Operation not permitted"
 def test_complete_machine_gets_no_advice() -> None:
     assert examine(MachineFacts()) == {"process": [], "oci": [], "fake": []}
     assert fault("oci", MachineFacts()) == ""
-    (told,) = examine(MachineFacts(disks_fault="there is no losetup"))["oci"]
-    assert "there is no losetup" in told.what and not told.is_needed
+    (finding,) = examine(MachineFacts(disks_error="there is no losetup"))["oci"]
+    assert "there is no losetup" in finding.what and not finding.is_needed
 
 
 @pytest.mark.parametrize(
@@ -26,29 +26,29 @@ def test_complete_machine_gets_no_advice() -> None:
         pytest.param(
             MachineFacts(
                 user="anna",
-                namespaces_fault=_CLOSED,
+                namespaces_error=_CLOSED,
                 settings={"kernel/apparmor_restrict_unprivileged_userns": "1", "user/max_user_namespaces": "9"},
             ),
             "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0",
             id="Ubuntu's rule",
         ),
         pytest.param(
-            MachineFacts(user="anna", namespaces_fault=_CLOSED, settings={"user/max_user_namespaces": "0"}),
+            MachineFacts(user="anna", namespaces_error=_CLOSED, settings={"user/max_user_namespaces": "0"}),
             "sudo sysctl -w user.max_user_namespaces=28633",
             id="no namespaces at all",
         ),
         pytest.param(
-            MachineFacts(user="anna", namespaces_fault=_CLOSED, hides_processes=True),
+            MachineFacts(user="anna", namespaces_error=_CLOSED, hides_processes=True),
             "sudo mount -o remount,hidepid=0 /proc",
             id="hidepid",
         ),
         pytest.param(
-            MachineFacts(user="anna", namespaces_fault=_CLOSED, is_container=True),
+            MachineFacts(user="anna", namespaces_error=_CLOSED, is_container=True),
             "start the container with --security-opt seccomp=unconfined --security-opt apparmor=unconfined "
             "--security-opt systempaths=unconfined",
             id="Docker",
         ),
-        pytest.param(MachineFacts(user="anna", namespaces_fault=_CLOSED), "run the cluster as root", id="unknown"),
+        pytest.param(MachineFacts(user="anna", namespaces_error=_CLOSED), "run the cluster as root", id="unknown"),
     ],
 )
 def test_missing_requirements_of_the_oci_engine_come_with_a_command(machine: MachineFacts, remedy: str) -> None:

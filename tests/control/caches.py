@@ -24,10 +24,10 @@ class Writes:
         self.refusal = refusal
         self.written: list[tuple[str, Any]] = []
 
-    async def _write(self, kind: Any, *told: Any, **options: Any) -> None:
+    async def _write(self, kind: Any, *arguments: Any, **options: Any) -> None:
         if self.refusal:
             raise self.refusal
-        self.written.append((kind.plural, told[-1]))
+        self.written.append((kind.plural, arguments[-1]))
 
     create = patch = _write
 
@@ -40,6 +40,6 @@ def context(config: Any, client: Any = None, **objects: Any) -> Any:
         config=config,
         clock=HandClock(),
         rng=random.Random(1),
-        events=SimpleNamespace(event=lambda *told, **options: None),
+        events=SimpleNamespace(event=lambda *arguments, **options: None),
         informer=lambda kind: caches.setdefault(kind.plural, Cache()),
     )

@@ -22,11 +22,11 @@ def test_control_plane_pods_in_kube_system_show_the_component_state(cluster: Clu
     before = scheduler(cluster)["restartCount"]
     line = [MINIK8S, "fault", "kill", "scheduler", "--for", "60s"]
     line += ["--name", cluster.name, "--data-dir", str(cluster.data_directory)]
-    with subprocess.Popen(line, stdout=sys.stderr) as fault:
+    with subprocess.Popen(line, stdout=sys.stderr) as error:
         try:
             wait_until(lambda: not scheduler(cluster)["ready"], "the pod of the killed scheduler")
         finally:
-            fault.terminate()
+            error.terminate()
     wait_until(lambda: scheduler(cluster)["ready"], "the scheduler")
     assert scheduler(cluster)["restartCount"] == before + 1
 

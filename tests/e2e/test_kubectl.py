@@ -216,12 +216,15 @@ def test_a_more_important_pod_takes_the_place_of_another(cluster: Cluster, names
     vip = f"---\n{{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {{name: {namespace}}}, value: 7}}"
     cluster.kubectl("create", "-f", "-", stdin=vip)
     image = "image: busybox\n      resources: {limits: {example.com/seat: '1'}}"
-    guest = TALKER.replace("NAMESPACE", namespace).replace("image: busybox", image)
-    cluster.kubectl("create", "-f", "-", stdin=guest)
+    talker = TALKER.replace("NAMESPACE", namespace).replace("image: busybox", image)
+    cluster.kubectl("create", "-f", "-", stdin=talker)
     wait_until(
-        lambda: cluster.get("pod", "talker", "-n", namespace)["spec"].get("nodeName") == "node-0", "the guest's seat"
+        lambda: cluster.get("pod", "talker", "-n", namespace)["spec"].get("nodeName") == "node-0",
+        "the talker on node-0",
     )
-    more = guest.replace("name: talker,", "name: vip,").replace("spec:\n", f"spec:\n  priorityClassName: {namespace}\n")
+    more = talker.replace("name: talker,", "name: vip,").replace(
+        "spec:\n", f"spec:\n  priorityClassName: {namespace}\n"
+    )
     cluster.kubectl("create", "-f", "-", stdin=more)
     wait_until(
         lambda: cluster.get("pod", "vip", "-n", namespace)["spec"].get("nodeName") == "node-0", "the other's seat"

@@ -33,9 +33,9 @@ def test_missing_role_is_created_with_its_namespace(server: Server, tmp_path: Pa
     assert capsys.readouterr().out == f"role.{RBAC}/r\nrolebinding.{RBAC}/b\n"
     assert not server.objects
     assert reconcile(server, tmp_path, *policy) == 0
-    told = capsys.readouterr()
-    assert told.out == f"role.{RBAC}/r reconciled\nrolebinding.{RBAC}/b reconciled\n"
-    assert told.err.startswith(
+    output = capsys.readouterr()
+    assert output.out == f"role.{RBAC}/r reconciled\nrolebinding.{RBAC}/b reconciled\n"
+    assert output.err.startswith(
         "\treconciliation required create\n\tmissing rules added:\n\t\t{Verbs:[get] APIGroups:[]"
     )
     assert set(server.objects) == {"/api/v1/namespaces/q", f"{PLACE}/roles/r", f"{PLACE}/rolebindings/b"}

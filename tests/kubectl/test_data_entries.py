@@ -15,7 +15,7 @@ def test_an_env_file_is_read_however_it_was_saved(encoding, end):
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "expected"),
     [
         ("A=1\nB=ü".encode("latin-1"), "e.env contains invalid utf8 bytes at line 2"),
         (b"A B=1", '"A B" is not a valid key name'),
@@ -23,8 +23,8 @@ def test_an_env_file_is_read_however_it_was_saved(encoding, end):
         (b"..=1", '".." is not a valid key name'),
     ],
 )
-def test_invalid_env_file_is_reported(text, told):
-    with pytest.raises(CommandError, match=told):
+def test_invalid_env_file_is_reported(text, expected):
+    with pytest.raises(CommandError, match=expected):
         list(of_env_file(text, "e.env", {}))
 
 

@@ -15,7 +15,7 @@ def made(*texts, **more):
     return {"metadata": {"name": "a"}, "rules": rules(*texts)} | more
 
 
-def told(verb, resource):
+def single_rule(verb, resource):
     return f"{{Verbs:[{verb}] APIGroups:[] Resources:[{resource}] ResourceNames:[] NonResourceURLs:[]}}"
 
 
@@ -36,9 +36,9 @@ def test_rules_count_by_what_they_allow(found, wanted, removes_extra, operation,
 
 def test_missing_and_extra_rules_are_reported():
     change = role(made("get,list pods,pods/log"), made("get,delete pods,pods/log"), removes_extra=False)
-    assert change.missing == [told("delete", "pods"), told("delete", "pods/log")]
-    assert change.extra == [told("list", "pods"), told("list", "pods/log")]
-    assert role(None, made("get,list pods"), removes_extra=False).missing == [told("get list", "pods")]
+    assert change.missing == [single_rule("delete", "pods"), single_rule("delete", "pods/log")]
+    assert change.extra == [single_rule("list", "pods"), single_rule("list", "pods/log")]
+    assert role(None, made("get,list pods"), removes_extra=False).missing == [single_rule("get list", "pods")]
 
 
 def test_existing_labels_are_kept_and_protected_objects_are_reported():

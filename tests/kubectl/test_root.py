@@ -38,5 +38,5 @@ def test_legacy_dry_run_flag_syntax_is_accepted(
 ):
     server.objects.clear()
     assert run(server, "run", "p", "--image=a", flag) == 0
-    told = f"Warning: {flag} is deprecated and can be replaced with --dry-run{said}.\n"
-    assert (capsys.readouterr().err, names(server)) == (told, made)
+    warning = f"Warning: {flag} is deprecated and can be replaced with --dry-run{said}.\n"
+    assert (capsys.readouterr().err, names(server)) == (warning, made)

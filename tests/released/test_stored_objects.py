@@ -65,7 +65,7 @@ async def test_an_event_without_a_time_is_patched_by_either_group():
 @scenario
 async def test_api_server_publishes_its_grpc_port_in_an_older_slice():
     async with local_core() as core:
-        told = {
+        expected = {
             "service_cidr": "10.96.0.0/12",
             "bind_address": "192.0.2.1",
             "secure_port": 6443,
@@ -74,7 +74,7 @@ async def test_api_server_publishes_its_grpc_port_in_an_older_slice():
         }
         slices, name = ("discovery.k8s.io", "endpointslices"), "kubernetes-192.0.2.1-6443"
         handler = core.api.as_user(ADMIN)
-        await bootstrap(handler, **told)
+        await bootstrap(handler, **expected)
         await call(core, "patch", slices, {"metadata": {"annotations": None}}, name)
-        await bootstrap(handler, **told)
+        await bootstrap(handler, **expected)
         assert (await call(core, "get", slices, None, name))["metadata"]["annotations"] == {GRPC_PORT: "6444"}

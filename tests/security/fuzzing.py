@@ -32,7 +32,7 @@ class Asking:
                     return (await self._handler.call(request)).code
             except StatusError as error:
                 json.dumps(error.status())
-                # Some faults of clients are 500 upstream, without a reason; what fails within us has one.
+                # Some errors of clients are 500 upstream, without a reason; what fails within us has one.
                 assert error.code < 500 or error.code == 504 or not error.reason, request
                 return error.code
 

@@ -151,7 +151,7 @@ class TestProxyingAndRedirects:
             assert answer.status in (400, 403, 404), steps
 
     def test_a_redirect_of_a_webhook_is_not_followed(self, server: Server):
-        """CVE-2020-8561: what the redirect leads to is read, and told in logs."""
+        """CVE-2020-8561: what the redirect leads to is read, and logged."""
         reached: list[str] = []
         hooks = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
         base = server.namespace("hooked")

@@ -1,4 +1,4 @@
-"""Whatever a client sends, it is told success or a Status error: never a 500, never a hang, never memory that grows.
+"""Whatever a client sends, it gets success or a Status error: never a 500, never a hang, never memory that grows.
 
 Each decoder is given what is random, and what was good before it was damaged. One apiserver without sockets serves all.
 """

@@ -36,7 +36,7 @@ class Outcome:
     watched: list[tuple[int, bytes]] = field(default_factory=list)
     gaps_s: list[float] = field(default_factory=list)  # from each kill to the next write begun and acknowledged
     in_flight_least: int = WRITERS
-    faults: list[str] = field(default_factory=list)
+    violations: list[str] = field(default_factory=list)
 
     def __str__(self) -> str:
         gaps = sorted(self.gaps_s)
@@ -44,7 +44,7 @@ class Outcome:
             f"kills={len(gaps)} acknowledged={len(self.acknowledged)} unknown={len(self.unknown)} "
             f"watched={len(self.watched)} in_flight_at_kill>={self.in_flight_least} "
             f"gap_s: median={gaps[len(gaps) // 2]:.2f} max={gaps[-1]:.2f} "
-            f"faults={self.faults or 'none'}"
+            f"violations={self.violations or 'none'}"
         )
 
 
@@ -109,7 +109,7 @@ class Load:
                 await call.write(rpc.WatchRequest(create_request=create))
                 while (response := await call.read()) is not grpc.aio.EOF:
                     if response.canceled:
-                        self.outcome.faults.append(f"watch cancelled: {response}")
+                        self.outcome.violations.append(f"watch cancelled: {response}")
                         return
                     for event in response.events:
                         revision = event.kv.mod_revision
@@ -122,7 +122,7 @@ class Load:
 
 
 async def kill_leaders(directory: Path, kills: int) -> Outcome:
-    """One run: its outcome, with the faults found."""
+    """One run: its outcome, with the violations found."""
     outcome = Outcome()
     loop = asyncio.get_running_loop()
     async with Replicas(directory) as replicas:
@@ -177,27 +177,27 @@ async def _judge(replicas: Replicas, outcome: Outcome) -> None:
             for kv in page.kvs:
                 stored[kv.key] = kv.mod_revision
                 if kv.version != 1:
-                    outcome.faults.append(f"{name}: {kv.key!r} was written {kv.version} times")
+                    outcome.violations.append(f"{name}: {kv.key!r} was written {kv.version} times")
             if not page.more:
                 break
             key = page.kvs[-1].key + b"\0"
         lost = [k for k, revision in outcome.acknowledged.items() if stored.get(k) != revision]
         if lost:
-            outcome.faults.append(f"{name}: {len(lost)} acknowledged writes lost or moved, such as {lost[:3]}")
-        if strangers := stored.keys() - outcome.acknowledged.keys() - outcome.unknown:
-            outcome.faults.append(f"{name}: {len(strangers)} keys that nobody wrote")
+            outcome.violations.append(f"{name}: {len(lost)} acknowledged writes lost or moved, such as {lost[:3]}")
+        if unwritten := stored.keys() - outcome.acknowledged.keys() - outcome.unknown:
+            outcome.violations.append(f"{name}: {len(unwritten)} keys that nobody wrote")
         if outcome.watched != sorted((revision, k) for k, revision in stored.items()):
-            outcome.faults.append(
+            outcome.violations.append(
                 f"{name}: the watch saw {len(outcome.watched)} events of {len(stored)}, or in disorder"
             )
         hashed = await replicas.call(name, "Maintenance/HashKV", rpc.HashKVRequest(), rpc.HashKVResponse)
         hashes.add((hashed.hash, hashed.hash_revision, hashed.compact_revision))
     if len(hashes) != 1:
-        outcome.faults.append(f"the members' hashes differ: {hashes}")
+        outcome.violations.append(f"the members' hashes differ: {hashes}")
 
 
 def main() -> int:
-    """Exit code 0 when no run has a fault and every gap is below two seconds."""
+    """Exit code 0 when no run has a violation and every gap is below two seconds."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--kills", type=int, default=20, help="leaders to kill in each run (20)")
     parser.add_argument("--runs", type=int, default=1, help="runs, each on a fresh cluster (1)")
@@ -206,7 +206,7 @@ def main() -> int:
     for run in range(args.runs):
         with tempfile.TemporaryDirectory(prefix="minik8s-kill-leaders-") as directory:
             outcome = asyncio.run(kill_leaders(Path(directory), args.kills))
-        bad += bool(outcome.faults) or max(outcome.gaps_s) > 2
+        bad += bool(outcome.violations) or max(outcome.gaps_s) > 2
         print(f"run {run + 1}: {outcome}", flush=True)
     print(f"{args.runs - bad} of {args.runs} runs without a lost write, a wrong watch or a gap above 2 s")
     return bool(bad)

@@ -11,6 +11,6 @@ pytestmark = pytest.mark.slow
 
 def test_killing_leaders_loses_no_acknowledged_write_and_no_watched_event(tmp_path):
     outcome = asyncio.run(kill_leaders(tmp_path, kills=2))
-    assert outcome.faults == []
+    assert outcome.violations == []
     assert outcome.in_flight_least >= 200
     assert len(outcome.gaps_s) == 2 and len(outcome.acknowledged) > outcome.in_flight_least

@@ -11,7 +11,7 @@ from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from tests.waiting import wait_until
 
 
-class Told(ClusterHandle):
+class RecordingHandle(ClusterHandle):
     """It does not run, but knows what kubectl was to do."""
 
     def __init__(self, failure: str = "") -> None:
@@ -36,7 +36,7 @@ def test_kubectl_works_beside_a_file_named_operator_py(tmp_path: Path, monkeypat
 
 
 def test_kustomization_selects_the_crds_to_install(tmp_path: Path) -> None:
-    cluster = Told()
+    cluster = RecordingHandle()
     cluster.install_crds(tmp_path)
     for name in ("listed", "other"):
         definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
@@ -48,7 +48,7 @@ def test_kustomization_selects_the_crds_to_install(tmp_path: Path) -> None:
 
 
 def test_invalid_wait_condition_is_reported() -> None:
-    cluster = Told("error: there is no such kind")
+    cluster = RecordingHandle("error: there is no such kind")
     with pytest.raises(AssertionError, match=r"^web/a is not Ready: error: there is no such kind$"):
         cluster.wait("web/a", "Ready")
     assert len(cluster.lines) == 1

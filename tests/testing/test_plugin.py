@@ -95,10 +95,10 @@ def test_invalid_cluster_settings_are_reported_without_a_traceback(
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     config = SimpleNamespace(getoption={"--minik8s-use": "none"}.get)
     message = r"^no cluster none is running; start it: minik8s up --name none$"
-    with pytest.raises(pytest.fail.Exception, match=message) as told:
+    with pytest.raises(pytest.fail.Exception, match=message) as caught:
         plugin._cluster(cast("pytest.Config", config), ExitStack())
-    assert not told.value.pytrace
-    assert told.value.__suppress_context__
+    assert not caught.value.pytrace
+    assert caught.value.__suppress_context__
 
 
 SMALL = ["-o", "minik8s_stores=1", "-o", "minik8s_apiservers=1", "-o", "minik8s_nodes=0", "-o", "minik8s_compact=true"]

@@ -1,4 +1,4 @@
-"""What a failed test is told of its pods."""
+"""What the report of a failed test shows of its pods."""
 
 import pytest
 

@@ -221,5 +221,5 @@ def service_unavailable(message: str, retry_after_s: int = 1) -> StatusError:
 
 
 def internal(message: str) -> StatusError:
-    """The error for a fault in the server itself."""
+    """The error for a bug in the server itself."""
     return StatusError("InternalError", f"Internal error occurred: {message}", causes=[Cause("", message, "")])

@@ -185,8 +185,8 @@ def command(
     from minik8s.control.controllers.shared.tcp_probe import accepts_connections
     from minik8s.control.controllers.shared.volume_directories import LocalDirectories
 
-    if cluster_cidr and (fault := cidr_fault(cluster_cidr, node_cidr_mask_size, node_cidr_mask_size_ipv6)):
-        raise click.UsageError(f"--cluster-cidr: {fault}")
+    if cluster_cidr and (error := cidr_fault(cluster_cidr, node_cidr_mask_size, node_cidr_mask_size_ipv6)):
+        raise click.UsageError(f"--cluster-cidr: {error}")
     if local_disks_dir and not local_kubelets:
         raise click.UsageError("--local-disks-dir needs --local-kubelets")
     disks = None

@@ -28,7 +28,7 @@ def command() -> None:
     from minik8s.cluster.doctor import examine, find_userspace_network, look
     from minik8s.node.disks import loop_devices
 
-    is_whole, machine = True, replace(look(), disks_fault=loop_devices.fault(Path(tempfile.gettempdir())))
+    is_whole, machine = True, replace(look(), disks_error=loop_devices.fault(Path(tempfile.gettempdir())))
     for engine, missing in examine(machine).items():
         has_requirements = not any(each.is_needed for each in missing)
         failure = try_engine(engine) if has_requirements else ""

@@ -165,8 +165,8 @@ def command(
     with errors_as_messages(ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError):
         if os.getuid() != 0:
             raise StartupError("this machine cannot join as a node: root is required")
-        if fault := doctor.fault("oci", doctor.look()):
-            raise StartupError(f"this machine cannot join as a node: {fault}")
+        if error := doctor.fault("oci", doctor.look()):
+            raise StartupError(f"this machine cannot join as a node: {error}")
         directory = (data_dir or default_data_directory()).absolute() / name
         if (directory / RECORD).exists():
             raise ClusterError(

@@ -22,7 +22,7 @@ from minik8s.kubectl.connection import kubeconfig
 
 _FOLDER = ".snapshots"
 _START_S, _FORK_S = 120.0, 60.0
-_FAULTS = (ClusterError, StartupError, kubeconfig.KubeconfigError, OSError)
+_ERRORS = (ClusterError, StartupError, kubeconfig.KubeconfigError, OSError)
 
 
 def _data_dir(function: Callable[..., None]) -> Callable[..., None]:
@@ -68,7 +68,7 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
     from minik8s.cluster.teardown import stop_cluster
 
     progress = StartupProgress()
-    with errors_as_messages(CallError, *_FAULTS):
+    with errors_as_messages(CallError, *_ERRORS):
         directory = select(name, data_dir)
         cluster = load(directory)
         if cluster is None or not is_running(directory):
@@ -91,7 +91,7 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 @_data_dir
 def list_snapshots(data_dir: Path | None) -> None:
     """List the snapshots on this machine."""
-    with errors_as_messages(*_FAULTS):
+    with errors_as_messages(*_ERRORS):
         folder = _place("", data_dir)
         rows = [("NAME", "NODES", "STATUS")]
         for name in names(folder):
@@ -107,7 +107,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     """Delete SNAPSHOT. Its forks are stopped; `minik8s up --name NAME` starts them again with their data."""
     from minik8s.cluster.teardown import stop_cluster
 
-    with errors_as_messages(*_FAULTS):
+    with errors_as_messages(*_ERRORS):
         target, _ = _existing(snapshot_name, data_dir)
         stop_cluster(target)
         delete_files(target)
@@ -134,7 +134,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
 def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconfig_file: Path | None) -> None:
     """Start a new cluster with the state of SNAPSHOT. `minik8s down` stops it."""
     progress = StartupProgress()
-    with errors_as_messages(*_FAULTS):
+    with errors_as_messages(*_ERRORS):
         source, saved = _existing(snapshot_name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / name
         check(name, directory, stores=1, apiservers=1, nodes=0)

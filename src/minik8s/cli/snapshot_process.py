@@ -78,9 +78,9 @@ async def _settle(together: SharedProcess, store: LocalStore) -> None:
     for _ in range(_ROUNDS_MAX):
         await asyncio.sleep(_LOOK_EVERY_S)
         before_s, thread_cpu_s, before, revision = thread_cpu_s, time.process_time(), revision, mvcc.revision
-        faults = [fault for part in together.parts for check in part.component.checks().values() if (fault := check())]
+        errors = [error for part in together.parts for check in part.component.checks().values() if (error := check())]
         # Rounds count, and not seconds: on a busy machine, time passes while there is work to do.
-        quiet = 0 if faults or revision != before or thread_cpu_s - before_s > _IDLE_S else quiet + 1
+        quiet = 0 if errors or revision != before or thread_cpu_s - before_s > _IDLE_S else quiet + 1
         if quiet == _QUIET_ROUNDS:
             break
-    log.info("ready to fork", revision=revision, quiet_rounds=quiet, faults="; ".join(faults))
+    log.info("ready to fork", revision=revision, quiet_rounds=quiet, faults="; ".join(errors))

@@ -32,7 +32,7 @@ def render(status: Status) -> str:
         rows = [(node.name, "Ready" if node.ready else "NotReady") for node in status.nodes]
         lines += ["", *aligned([("NODE", "STATUS"), *rows])]
     if status.faults:
-        lines += ["", *(f"not healthy: {fault}" for fault in status.faults)]
+        lines += ["", *(f"not healthy: {error}" for error in status.faults)]
     if status.notes:
         lines += ["", *(f"note: {note}" for note in status.notes)]
     return "\n".join(lines)

@@ -59,9 +59,9 @@ def _find(name: str | None, data_dir: Path | None) -> tuple[Cluster, Certificate
         directory = select(name, data_dir)
         cluster = load(directory)
     if cluster is None or not cluster.advertise_address:
-        fault = "does not accept other machines" if cluster else "is on another machine"
+        error = "does not accept other machines" if cluster else "is on another machine"
         raise click.ClickException(
-            f"cluster {directory.name} {fault}: use a cluster made with minik8s up --engine oci --advertise-address IP"
+            f"cluster {directory.name} {error}: use a cluster made with minik8s up --engine oci --advertise-address IP"
         )
     return cluster, Certificates(cluster, directory / "pki")
 
@@ -101,8 +101,8 @@ def create(
     control_plane: bool,
 ) -> None:
     """Create a bootstrap token and print it."""
-    if control_plane and (fault := cluster.control_plane_join_fault()):
-        raise click.ClickException(fault)
+    if control_plane and (error := cluster.control_plane_join_fault()):
+        raise click.ClickException(error)
     if ttl is None:
         ttl = _CONTROL_PLANE_S if control_plane else _NODE_S
     more = ""

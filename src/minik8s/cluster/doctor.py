@@ -45,7 +45,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     user: str = ""  # "": root
     missing: Sequence[str] = ()  # of PACKAGES
-    namespaces_fault: str = ""  # why this user cannot create namespaces; "": they can
+    namespaces_error: str = ""  # why this user cannot create namespaces; "": they can
     settings: Mapping[str, str] = msgspec.field(default_factory=dict)  # the existing ones of _SETTINGS
     is_container: bool = False
     hides_processes: bool = False  # /proc is mounted with hidepid
@@ -55,7 +55,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     unlimited: Sequence[str] = ()  # resources that this user's cgroups do not limit
     carriers: Sequence[str] = tuple(userspace_network.CARRIERS)  # installed programs for user-space networks
     may_make_links: bool = True  # whether this user may create network devices, as carriers do
-    disks_fault: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
+    disks_error: str = ""  # why volumes cannot be disks; "": they can, or it was not checked
 
 
 class MissingRequirement(msgspec.Struct, frozen=True):
@@ -69,8 +69,8 @@ class MissingRequirement(msgspec.Struct, frozen=True):
 def examine(machine: MachineFacts) -> dict[str, list[MissingRequirement]]:
     """Return what each engine lacks. Pure."""
     namespaces = []
-    if machine.namespaces_fault:
-        why = f"this machine does not let you make namespaces ({machine.namespaces_fault})"
+    if machine.namespaces_error:
+        why = f"this machine does not let you make namespaces ({machine.namespaces_error})"
         namespaces.append(MissingRequirement(why, _remedy(machine)))
     oci = list(namespaces)
     if needed := [program for program in machine.missing if program != "conntrack"]:
@@ -104,8 +104,8 @@ def examine(machine: MachineFacts) -> dict[str, list[MissingRequirement]]:
             else "sudo apt-get install passt"
         )
         oci.append(MissingRequirement("pods cannot ping what is outside of the cluster", remedy, is_needed=False))
-    if machine.disks_fault:
-        what = f"volumes are directories, without a size limit ({machine.disks_fault})"
+    if machine.disks_error:
+        what = f"volumes are directories, without a size limit ({machine.disks_error})"
         oci.append(MissingRequirement(what, "run the cluster as root" if machine.user else _LOOPS, is_needed=False))
     own = [
         MissingRequirement(f"pods see this machine's files and processes: {each.what}", each.remedy, False)
@@ -134,7 +134,7 @@ def look() -> MachineFacts:
             for program in PACKAGES
             if not any(shutil.which(each, path=PATH) for each in (program, _INSTEAD.get(program, "")))
         ],
-        namespaces_fault=probe_user_namespaces.fault()
+        namespaces_error=probe_user_namespaces.fault()
         if uid
         else ""
         if kernel.may_mount()

@@ -133,14 +133,14 @@ class Launch:
                 f"on another machine of the control plane, minik8s down --name {cluster.name} --delete here, and join "
                 f"again"
             )
-        if cluster.has_networks and (fault := doctor.fault("oci", doctor.look())):
-            raise StartupError(f"--engine oci cannot run here: {fault}")
+        if cluster.has_networks and (error := doctor.fault("oci", doctor.look())):
+            raise StartupError(f"--engine oci cannot run here: {error}")
         size = f"{len(cluster.store_names)} stores" if not cluster.store else f"store {','.join(cluster.store_urls)}"
         size += f", {cluster.apiservers} API servers, {cluster.nodes} nodes"
         self._progress.say(f"starting cluster {cluster.name} ({size}) in {directory}")
         stop_cluster(directory)  # processes that a killed supervisor may have left
-        if fault := full_disk(directory):
-            raise StartupError(fault)
+        if error := full_disk(directory):
+            raise StartupError(error)
         claim_chosen_directory(directory)
         supervisor = supervisor_pool.take(directory)
         assert supervisor.stdin is not None

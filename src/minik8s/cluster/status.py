@@ -77,18 +77,18 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         of_members = pool.map(lambda name: ask(members[name], identity, name=name), members)
         of_nodes = pool.submit(_nodes, cluster, certificates)
         components, store_members, nodes = list(of_components), list(of_members), of_nodes.result()
-    faults = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
-    faults += _component_faults(directory, state.tasks, components)
+    errors = ["an upgrade was interrupted: continue it with minik8s upgrade"] if state.successor else []
+    errors += _component_faults(directory, state.tasks, components)
     unhealthy = {component.name for component in components if component.health != "ok"}
-    faults += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
+    errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
     if not any(member.is_leader for member in store_members):
-        faults.append("the store has no leader")
+        errors.append("the store has no leader")
     if nodes is None:
-        faults.append("the API does not list its nodes")
+        errors.append("the API does not list its nodes")
     else:
-        faults += [f"node {node.name} is not Ready" for node in nodes if not node.ready]
+        errors += [f"node {node.name} is not Ready" for node in nodes if not node.ready]
         missing = set(cluster.node_names) - {node.name for node in nodes}
-        faults += [f"node {name} is not registered" for name in sorted(missing)]
+        errors += [f"node {name} is not registered" for name in sorted(missing)]
     return Status(
         name=cluster.name,
         running=True,
@@ -96,7 +96,7 @@ def gather(cluster: Cluster, directory: Path) -> Status:
         components=components,
         members=store_members,
         nodes=nodes or [],
-        faults=faults,
+        faults=errors,
         notes=_notes(state.tasks),
     )
 
@@ -112,25 +112,25 @@ def gather_joined(node: NodeRecord, directory: Path) -> Status:
         return health.ask(KUBELET_HEALTH_PORT) if component == "kubelet" else "ok"
 
     components = [_component(task, {}, ask_health) for task in state.tasks]
-    faults, notes = _component_faults(directory, state.tasks, components), _notes(state.tasks)
-    return Status(name=name, running=True, api_url=node.url, components=components, faults=faults, notes=notes)
+    errors, notes = _component_faults(directory, state.tasks, components), _notes(state.tasks)
+    return Status(name=name, running=True, api_url=node.url, components=components, faults=errors, notes=notes)
 
 
 def _without_state(name: str, api_url: str, directory: Path) -> Status:
     """Return the status of a cluster that has no state file of a running supervisor."""
     is_running = bool(find_supervisors(directory))
-    fault = f"its supervisor runs, but has not written {STATE_FILE}" if is_running else "it is not running"
-    return Status(name=name, running=is_running, api_url=api_url, faults=[*filter(None, (fault, full_disk(directory)))])
+    error = f"its supervisor runs, but has not written {STATE_FILE}" if is_running else "it is not running"
+    return Status(name=name, running=is_running, api_url=api_url, faults=[*filter(None, (error, full_disk(directory)))])
 
 
 def _component_faults(directory: Path, tasks: list[TaskState], components: list[ComponentStatus]) -> list[str]:
     """Return a line for a full disk, and one for each unhealthy component, with the error of its last exit."""
-    faults = [fault] if (fault := full_disk(directory)) else []
+    errors = [problem] if (problem := full_disk(directory)) else []
     for task, component in zip(tasks, components, strict=True):
         if component.health != "ok":
             error = last_error(directory, task) if component.uptime_s < STEADY_S else ""
-            faults.append(with_remedy(": ".join(filter(None, (task.name, component.health, error)))))
-    return faults
+            errors.append(with_remedy(": ".join(filter(None, (task.name, component.health, error)))))
+    return errors
 
 
 def _notes(tasks: list[TaskState]) -> list[str]:

@@ -97,13 +97,13 @@ def why_no_sandbox() -> str:
 
 def _frame(root: Path, mounts: Sequence[tuple[Path, Path]]) -> list[tuple[Path, Path]]:
     """Create the mount points, and return the mounts that fill `root` with the files of the machine."""
-    rooms: dict[Path, bool] = {}
+    mount_points: dict[Path, bool] = {}
     for number, (path, source) in enumerate(mounts):
         outer = next(((above, place) for above, place in reversed(mounts[:number]) if path.is_relative_to(above)), None)
         if outer is None:
-            rooms[path] = source.is_dir()
+            mount_points[path] = source.is_dir()
         elif not os.path.lexists(inner := outer[1] / path.relative_to(outer[0])):
             inner.parent.mkdir(parents=True, exist_ok=True)
             inner.mkdir() if source.is_dir() else inner.touch()
     # The entry that contains `root` comes first. Later it would contain, and so duplicate, all other mounts.
-    return sorted(frame(Path("/"), root, rooms), key=lambda pair: not root.is_relative_to(pair[0]))
+    return sorted(frame(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0]))

@@ -31,12 +31,12 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         raise CommandError("no arguments are allowed")
     if dry_run(flags) == "server":
         raise CommandError("--dry-run=server for command reconcile is not supported yet")
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
     for document, source in read_all(flags):
-        with faults.of_one():
+        with errors.of_one():
             if item := _item(kubectl, document, source):
                 _reconcile(kubectl, item, flags, report)
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _item(kubectl: CommandContext, document: Document, source: str) -> ResourceArgument | None:

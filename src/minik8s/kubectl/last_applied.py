@@ -16,20 +16,20 @@ Document = dict[str, Any]
 
 
 def _view(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults = ErrorCollector()
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors = ErrorCollector()
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             document = _noted(item.document)
             if document is None:
                 raise _missing(item)
             print(to_json(document) if flags.output == "json" else dump_yaml(document), end="")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _set(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     """Sets the annotation from files. Nothing is written unless all objects exist."""
-    faults, report, due = ErrorCollector(), ObjectPrinter(flags), []
-    for item in from_files(kubectl, flags, faults):
+    errors, report, due = ErrorCollector(), ObjectPrinter(flags), []
+    for item in from_files(kubectl, flags, errors):
         desired, item.document = item.document, kubectl.rest.get(item.path())
         noted = _noted(item.document)
         if noted is None and not flags.create_annotation:
@@ -38,16 +38,16 @@ def _set(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             print(f"set-last-applied {item.name}: no changes required.")
         else:
             due.append((item, desired))
-    faults.raise_collected()
+    errors.raise_collected()
     for item, desired in due:
         _note(kubectl, item, desired, flags)
         report.tell(item, "configured")
 
 
 def _edit(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in list(live(kubectl, words, flags, faults)):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in list(live(kubectl, words, flags, errors)):
+        with errors.of_one():
             before = _noted(item.document)
             if before is None:
                 raise _missing(item)
@@ -60,7 +60,7 @@ def _edit(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
 
             if changed_by_hand(before, save, is_json=flags.output == "json"):
                 report.tell(item, "edited")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _noted(document: Document) -> Document | None:

@@ -27,9 +27,9 @@ def command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) 
         targets, new_values, unwanted = split(words, field.removesuffix("s"))
         if not new_values and not unwanted and not flags.list:
             raise CommandError(f"at least one {field.removesuffix('s')} update is required")
-        faults, report = ErrorCollector(), ObjectPrinter(flags)
-        for item in live(kubectl, targets, flags, faults):
-            with faults.of_one():
+        errors, report = ErrorCollector(), ObjectPrinter(flags)
+        for item in live(kubectl, targets, flags, errors):
+            with errors.of_one():
                 before = item.document["metadata"].get(field) or {}
                 if flags.list:
                     print("".join(f"{key}={before[key]}\n" for key in sorted(before)), end="")
@@ -49,7 +49,7 @@ def command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) 
                     item.document["metadata"][field] = after
                     patch(kubectl, item, change, flags)
                 report.tell(item, outcome_of(before, after, flags.overwrite))
-        faults.raise_collected()
+        errors.raise_collected()
 
     flags = (
         *FILENAME, SELECTOR, FIELD_SELECTOR, ALL, ALL_NAMESPACES, *OUTPUT, DRY_RUN, field_manager(f"kubectl-{name}"),
@@ -77,8 +77,8 @@ def split(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[
     for word in words:
         if "=" in word:
             key, _, value = word.partition("=")
-            if kind == "label" and (fault := _label_fault(word, value)):
-                raise CommandError(fault)
+            if kind == "label" and (error := _label_fault(word, value)):
+                raise CommandError(error)
             new_values[key] = value
         elif word.endswith("-") and targets:
             unwanted.append(word[:-1])

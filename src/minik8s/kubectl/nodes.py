@@ -38,10 +38,10 @@ def command(usage: str, is_unschedulable: bool) -> CommandSpec:
     """Returns the command `cordon` or `uncordon`."""
 
     def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        faults = ErrorCollector()
-        for item in named(kubectl, words, flags, faults):
-            with faults.of_one():
+        errors = ErrorCollector()
+        for item in named(kubectl, words, flags, errors):
+            with errors.of_one():
                 set_unschedulable(kubectl, item, flags, is_unschedulable)
-        faults.raise_collected()
+        errors.raise_collected()
 
     return CommandSpec(usage, "", run, (SELECTOR, DRY_RUN))

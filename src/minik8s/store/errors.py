@@ -18,17 +18,17 @@ class EtcdError(Exception):
 
     def __init__(self, fault: EtcdFault) -> None:
         super().__init__(fault.text)
-        self.fault = fault
+        self.kind = fault
 
     @property
     def code(self) -> str:
         """The name of the gRPC status code, such as "OUT_OF_RANGE"."""
-        return self.fault.code
+        return self.kind.code
 
     @property
     def text(self) -> str:
         """etcd's text, such as "etcdserver: key is not provided"."""
-        return self.fault.text
+        return self.kind.text
 
 
 EMPTY_KEY = EtcdFault("INVALID_ARGUMENT", "etcdserver: key is not provided")

@@ -116,9 +116,9 @@ def test_invalid_template_is_rejected_with_upstream_messages(template, why):
     ],
 )
 def test_template_that_does_not_match_the_document_is_an_error(template, why):
-    with pytest.raises(JsonpathLookupError) as told:
+    with pytest.raises(JsonpathLookupError) as caught:
         render(template, LIST)
-    assert str(told.value) == why
+    assert str(caught.value) == why
 
 
 def test_each_action_finds_values_of_its_own():

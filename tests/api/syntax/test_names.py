@@ -9,7 +9,7 @@ LONGEST = ".".join(["a" * 50] * 4) + "." + "b" * 49
 
 
 @pytest.mark.parametrize(
-    ("faults_of", "good", "bad"),
+    ("errors_of", "good", "bad"),
     [
         (names.dns_label_faults, ["a", "a-1", "1a", LONG], ["", "A", "-a", "a-", "a.b", "a_b", "a\n", LONG + "a"]),
         (names.dns_subdomain_faults, ["a", "a.b", LONGEST], ["", "a..b", "A", ".a", "a.", LONGEST + "c"]),
@@ -25,9 +25,9 @@ LONGEST = ".".join(["a" * 50] * 4) + "." + "b" * 49
         (names.port_name_faults, ["http", "a-1", "a" * 15], ["", "1", "a--b", "-a", "a-", "A", "a" * 16]),
     ],
 )
-def test_name_syntax_is_validated(faults_of, good, bad):
-    assert [name for name in good if faults_of(name)] == []
-    assert [name for name in bad if not faults_of(name)] == []
+def test_name_syntax_is_validated(errors_of, good, bad):
+    assert [name for name in good if errors_of(name)] == []
+    assert [name for name in bad if not errors_of(name)] == []
 
 
 def test_name_errors_match_upstream():

@@ -1,4 +1,4 @@
-"""Values of flags as people write them, and faults as one line."""
+"""Values of flags as people write them, and errors as one line."""
 
 from http.client import HTTPException
 from pathlib import Path
@@ -43,7 +43,7 @@ def test_key_value_pairs_are_parsed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fault", "message"),
+    ("error", "message"),
     [
         (KeyError("there is no such thing"), "Error: 'there is no such thing'\n"),
         (FileNotFoundError(2, "No such file or directory", "/nowhere"), "Error: /nowhere: No such file or directory\n"),
@@ -51,11 +51,11 @@ def test_key_value_pairs_are_parsed() -> None:
         (HTTPException("/version: 503"), "Error: the API request failed: /version: 503\n"),
     ],
 )
-def test_user_errors_are_printed_in_one_line(fault: Exception, message: str) -> None:
+def test_user_errors_are_printed_in_one_line(error: Exception, message: str) -> None:
     @click.command()
     def command() -> None:
         with errors_as_messages(KeyError):
-            raise fault
+            raise error
 
     done = CliRunner().invoke(command)
     assert (done.exit_code, done.output) == (1, message)

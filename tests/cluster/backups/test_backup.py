@@ -24,7 +24,7 @@ def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
     cluster = resolve_settings(directory / "a", wanted(stores=1, engine="fake"))
     certificates = Certificates(cluster, directory / "a/pki")
     certificates.issue_all()
-    told = []
+    reported = []
 
     async def main() -> None:
         async with serving(certificates.store("store-0")) as (store, address):
@@ -35,12 +35,12 @@ def saved(directory: Path, *files: Path, kept: int = 0) -> list[str]:
             for file in files:
                 try:
                     done = await asyncio.to_thread(backup.save, here, directory / "a", file, new_store.check)
-                    told.append(str(done))
+                    reported.append(str(done))
                 except ClusterError as error:
-                    told.append(str(error))
+                    reported.append(str(error))
 
     asyncio.run(main())
-    return told
+    return reported
 
 
 def test_restore_keeps_the_keys_and_drops_obsolete_state(tmp_path):

@@ -86,11 +86,11 @@ def test_components_get_processes_of_their_own_before_a_fault_that_concerns_them
 def test_writes_are_not_awaited_while_another_fault_blocks_them(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told = []
+    reported = []
 
     @contextmanager
     def outage(_, what, hit, *, can_write=True):
-        told.append((what, can_write))
+        reported.append((what, can_write))
         yield SimpleNamespace(begin=lambda: None)
 
     monkeypatch.setattr(Probe, "outage", outage)
@@ -102,7 +102,7 @@ def test_writes_are_not_awaited_while_another_fault_blocks_them(
     with faults.killed("store-0"):
         faults.kill("scheduler")
     faults.kill("scheduler")
-    assert told == [("killed store-0", True), ("killed scheduler", False), ("killed scheduler", True)]
+    assert reported == [("killed store-0", True), ("killed scheduler", False), ("killed scheduler", True)]
 
 
 def test_the_leader_that_is_resumed_is_the_paused_member(tmp_path: Path) -> None:

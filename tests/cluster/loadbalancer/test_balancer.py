@@ -191,7 +191,7 @@ def test_api_servers_of_other_machines_are_discovered_and_remembered(tmp_path: P
 
     async def main() -> None:
         own, other, other_grpc = free_address(), free_address(), free_address()
-        told = {
+        endpoint_slice = {
             "metadata": {"annotations": {GRPC_PORT: str(other_grpc[1])}},
             "endpoints": [{"addresses": [other[0]]}],
             "ports": [{"port": other[1]}],
@@ -205,7 +205,7 @@ def test_api_servers_of_other_machines_are_discovered_and_remembered(tmp_path: P
             memory=tmp_path / "servers.json",
         )
         balancer = ApiServerBalancer(config)
-        async with api_server(own, identity, {"code": 200}, [told]), echo(other_grpc), running(balancer):
+        async with api_server(own, identity, {"code": 200}, [endpoint_slice]), echo(other_grpc), running(balancer):
             await until(lambda: other in balancer.backends.addresses)
             assert await ask(config.grpc_listen) == f"{other_grpc[1]} hello".encode()
         assert ApiServerBalancer(config).backends.addresses == (own, other)
@@ -219,7 +219,7 @@ def test_endpoint_is_used_for_discovery_when_no_known_api_server_responds(tmp_pa
 
     async def main() -> None:
         moved = free_address()
-        told = {"metadata": {}, "endpoints": [{"addresses": [moved[0]]}], "ports": [{"port": moved[1]}]}
+        endpoint_slice = {"metadata": {}, "endpoints": [{"addresses": [moved[0]]}], "ports": [{"port": moved[1]}]}
         config = Config(
             listen=free_address(),
             backends=(free_address(),),
@@ -228,7 +228,7 @@ def test_endpoint_is_used_for_discovery_when_no_known_api_server_responds(tmp_pa
             endpoint=moved,
         )
         balancer = ApiServerBalancer(config)
-        async with api_server(moved, identity, {"code": 200}, [told]), running(balancer):
+        async with api_server(moved, identity, {"code": 200}, [endpoint_slice]), running(balancer):
             await until(lambda: moved in balancer.backends.addresses)
 
     asyncio.run(main())

@@ -47,9 +47,9 @@ def test_a_signature_is_what_kubeadm_expects() -> None:
 def test_ca_is_trusted_if_token_and_hash_verify_it(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "own").cert_file.read_bytes()
     other = fingerprint(Authority(tmp_path / "other").cert_file.read_bytes())
-    told = info(authority)
+    published = info(authority)
 
-    def ask(data: dict[str, str] = told, token: str = TOKEN, pins: tuple[str, ...] = ()) -> bytes:
+    def ask(data: dict[str, str] = published, token: str = TOKEN, pins: tuple[str, ...] = ()) -> bytes:
         return trusted(data, JoinCredentials(url="https://192.0.2.1:6443", token=token, pins=pins))
 
     assert ask() == ask(pins=(other, fingerprint(authority))) == authority
@@ -57,7 +57,7 @@ def test_ca_is_trusted_if_token_and_hash_verify_it(tmp_path: Path) -> None:
         ({"token": "abcdef"}, "not of the form"),
         ({"token": "bbbbbb.0123456789abcdef"}, 'token id "bbbbbb" is invalid for this cluster'),
         ({"token": "abcdef.0000000000000000"}, "failed to verify JWS signature"),
-        ({"data": told | {"kubeconfig": told["kubeconfig"] + " "}}, "failed to verify JWS signature"),
+        ({"data": published | {"kubeconfig": published["kubeconfig"] + " "}}, "failed to verify JWS signature"),
         ({"pins": (other,)}, "was not pinned"),
     ):
         with pytest.raises(DiscoveryError, match=why):

@@ -11,8 +11,8 @@ def test_the_wait_before_a_restart_doubles_from_a_tenth_of_a_second_to_ten(failu
     assert restart_delay_s(failures) == delay_s
 
 
-@pytest.mark.parametrize(("status", "told"), [(2 << 8, "exit code 2"), (9, "signal SIGKILL"), (36, "signal 36")])
-def test_every_exit_status_has_a_description(status: int, told: str) -> None:
+@pytest.mark.parametrize(("status", "expected"), [(2 << 8, "exit code 2"), (9, "signal SIGKILL"), (36, "signal 36")])
+def test_every_exit_status_has_a_description(status: int, expected: str) -> None:
     slot = ComponentProcess(Task(name="a", module="", args=[]))
     slot.ended(status, 0.0)
-    assert slot.last_exit == told
+    assert slot.last_exit == expected

@@ -99,12 +99,12 @@ class Teller:
         url, headers = URL(target, encoded=True), HEADERS | {"Content-Type": JSON} | (headers or {})
         async with self._session.request(method, url, data=data, headers=headers) as answer:
             text = await answer.text()
-            told = [found for value in answer.headers.getall("Warning", ()) for found in _WARNING.findall(value)]
+            warnings = [found for value in answer.headers.getall("Warning", ()) for found in _WARNING.findall(value)]
         try:
             document = json.loads(text)
         except ValueError:
             document = None
-        return answer.status, [re.sub(r"\\(.)", r"\1", each) for each in told], document, text
+        return answer.status, [re.sub(r"\\(.)", r"\1", each) for each in warnings], document, text
 
 
 async def tell_all(directory: Path) -> dict[str, list[str]]:
@@ -132,7 +132,7 @@ async def tell_all(directory: Path) -> dict[str, list[str]]:
 
 @pytest.fixture(scope="module")
 def found(tmp_path_factory: pytest.TempPathFactory) -> dict[str, list[str]]:
-    """All stories, told once."""
+    """All stories, run once."""
     return asyncio.run(tell_all(tmp_path_factory.mktemp("answers")))
 
 

@@ -15,7 +15,7 @@ from tests.waiting import wait_until
 
 
 class World(Cluster):
-    """`port` is the balancer's. The store has forgotten revision 1: a watch from there is told 410."""
+    """`port` is the balancer's. The store has forgotten revision 1: a watch from there gets 410."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -52,7 +52,7 @@ class World(Cluster):
             self._wait_for(index)
 
     def lose_history(self) -> None:
-        """Compact the store up to now and restart the apiservers, whose windows go too: older watches are told 410."""
+        """Compact the store up to now and restart the apiservers, whose windows go too: older watches get 410."""
         self._kill_all()
         self._forget()
         for index in range(2):

@@ -118,11 +118,11 @@ def test_container_exit_is_reported(shared, script, end):
         container = await runtime.launch(sandbox, pod, "m", "sh", "-c", script, linux=linux(resources=limits))
         await runtime.ended(pod.metadata.uid, container)
 
-        async def is_told() -> bool:  # containerd hears of a lack of memory beside the end, in any order.
+        async def is_reported() -> bool:  # containerd hears of a lack of memory beside the end, in any order.
             view = await runtime.status(pod.metadata.uid, container)
             return (view.exit_code, view.reason) == end
 
-        await until(is_told, f"{end}")
+        await until(is_reported, f"{end}")
 
     shared.run(scenario)
 

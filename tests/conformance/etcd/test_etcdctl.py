@@ -41,9 +41,9 @@ async def lease(ctl: Ctl, at: str) -> None:
     assert "TTL(60s)" in granted
     await ctl("put", f"{at}/l", "x", f"--lease={lease_id}")
     assert lease_id in await ctl("lease", "list")
-    told = await ctl("lease", "timetolive", lease_id, "--keys")
-    assert "granted with TTL(60s), remaining(5" in told
-    assert f"{at}/l" in told
+    output = await ctl("lease", "timetolive", lease_id, "--keys")
+    assert "granted with TTL(60s), remaining(5" in output
+    assert f"{at}/l" in output
     assert "TTL(60)" in await ctl("lease", "keep-alive", "--once", lease_id)
     await ctl("lease", "revoke", lease_id)
     assert await ctl("get", f"{at}/l") == ""
@@ -243,8 +243,8 @@ def test_etcdctls_scale_check_passes(tmp_path):
         async with Cluster(tmp_path, kind="minik8s") as cluster:
             await cluster.settled()
             address = cluster.address[await cluster.leader()]
-            told = await etcdctl(address, "check", "datascale", "--load=s", timeout_s=100)
-            assert "PASS: Approximate system memory used" in told, told
+            output = await etcdctl(address, "check", "datascale", "--load=s", timeout_s=100)
+            assert "PASS: Approximate system memory used" in output, output
 
     asyncio.run(main())
 
@@ -254,7 +254,7 @@ def test_etcdctls_small_performance_check_passes(tmp_path):
     async def main() -> None:
         async with Replicas(tmp_path) as replicas:
             await replicas.settled()
-            told = await etcdctl(replicas.etcdctl_endpoints, "check", "perf", "--load=s", timeout_s=100)
-            assert told.count("PASS") == 4, told
+            output = await etcdctl(replicas.etcdctl_endpoints, "check", "perf", "--load=s", timeout_s=100)
+            assert output.count("PASS") == 4, output
 
     asyncio.run(main())

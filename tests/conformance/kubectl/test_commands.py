@@ -1,4 +1,4 @@
-"""Every command of kubectl that needs no containers, by each version: one story, told in order.
+"""Every command of kubectl that needs no containers, by each version: one story, run in order.
 
 No controllers run beside the apiserver, so what they would do is written here too: a ReplicaSet, conditions.
 """
@@ -222,7 +222,7 @@ STORY = {
 
 
 @pytest.fixture(scope="module")
-def told(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
+def stories(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Future[None]]]:
     """The story by each version that is here, two at a time; each has a namespace and a node of its own."""
     with ThreadPoolExecutor(2) as pool:
         directory = tmp_path_factory.mktemp("commands")
@@ -230,8 +230,8 @@ def told(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_every_kubectl_command_has_its_effect(told: dict[str, Future[None]], version: str):
-    told[version].result(timeout=900)
+def test_every_kubectl_command_has_its_effect(stories: dict[str, Future[None]], version: str):
+    stories[version].result(timeout=900)
 
 
 def tell_all(cluster: Cluster, version: str, directory: Path) -> None:
@@ -257,9 +257,9 @@ def tell(cluster: Cluster, namespace: str, version: str, chapter: str, step: Ste
     editor.chmod(0o700)
     run = partial(cluster.run_kubectl, "--namespace", namespace, *words, version=version, stdin=stdin or None)
     done = run(environment={"KUBE_EDITOR": str(editor)})
-    told = f"{chapter}: kubectl-{version} {shlex.join(words)}: {done.returncode}\n{done.stdout}\n{done.stderr}"
-    assert (done.returncode != 0) is bool(step.fails), told
-    assert re.search(expected, done.stdout + done.stderr, re.MULTILINE), told
+    description = f"{chapter}: kubectl-{version} {shlex.join(words)}: {done.returncode}\n{done.stdout}\n{done.stderr}"
+    assert (done.returncode != 0) is bool(step.fails), description
+    assert re.search(expected, done.stdout + done.stderr, re.MULTILINE), description
 
 
 def set_the_stage(cluster: Cluster, namespace: str, node: str) -> None:

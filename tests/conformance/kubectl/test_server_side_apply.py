@@ -1,4 +1,4 @@
-"""Server-side apply as stock kubectls do it: ownership shown, conflicts told and forced, differences, migration."""
+"""Server-side apply as stock kubectls do it: ownership shown, conflicts reported and forced, differences, migration."""
 
 import json
 from functools import partial
@@ -37,13 +37,13 @@ def test_apply_conflict_force_and_difference(versioned):
     assert "operation: Apply" in shown
     assert "managedFields" not in versioned("get", "deployment", "web", "-o", "yaml")
     versioned("scale", "deployment", "web", "--replicas=3")
-    told = apply(stdin=SCALED, fails=True)
-    assert "Apply failed with 1 conflict: conflict with " in told
-    assert 'with subresource "scale" using apps/v1: .spec.replicas' in told
-    assert "--force-conflicts" in told
-    told = versioned("diff", "--server-side", "--force-conflicts", "-f", "-", stdin=SCALED, fails=True, out=True)
-    assert "-  replicas: 3" in told
-    assert "+  replicas: 5" in told
+    output = apply(stdin=SCALED, fails=True)
+    assert "Apply failed with 1 conflict: conflict with " in output
+    assert 'with subresource "scale" using apps/v1: .spec.replicas' in output
+    assert "--force-conflicts" in output
+    output = versioned("diff", "--server-side", "--force-conflicts", "-f", "-", stdin=SCALED, fails=True, out=True)
+    assert "-  replicas: 3" in output
+    assert "+  replicas: 5" in output
     assert apply("--force-conflicts", stdin=SCALED) == "deployment.apps/web serverside-applied\n"
     assert versioned("diff", "--server-side", "-f", "-", stdin=SCALED) == ""
     error = apply("--field-manager=other", stdin=DEPLOYMENT, fails=True)

@@ -30,8 +30,8 @@ class Difference:
     ours: Any
 
     def __str__(self) -> str:
-        told = f"recorded {_short(self.recorded)}\n    ours     {_short(self.ours)}"
-        return f"[{self.label}] {self.request}: {self.path}\n    {told}"
+        values = f"recorded {_short(self.recorded)}\n    ours     {_short(self.ours)}"
+        return f"[{self.label}] {self.request}: {self.path}\n    {values}"
 
 
 def differences(recorded: Any, ours: Any, path: str = "$") -> Iterator[tuple[str, Any, Any]]:

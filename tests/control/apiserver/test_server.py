@@ -141,12 +141,12 @@ async def test_responses_name_their_flow_schema_and_priority_level(world):
         )
         async with world.session(server, world.bob) as session:
 
-            async def told():
+            async def is_reported():
                 headers = (await session.get(MAPS)).headers  # It is refused, which comes later.
                 names = ("FlowSchema", "PriorityLevel")
                 return tuple(headers[f"X-Kubernetes-PF-{name}-UID"] for name in names) == expected
 
-            await until(told)
+            await until(is_reported)
         levels = await (await admin.get("/debug/api_priority_and_fairness/dump_priority_levels")).text()
         assert "global-default" in levels
 

@@ -63,11 +63,11 @@ async def test_a_service_that_changes_its_type_gives_its_balancer_back(world):
         await world.address("a")
         await world.change("a", type="NodePort")
 
-        async def let_go():
+        async def is_released():
             found = await world.service("a")
             return not found.metadata.finalizers and not found.status.loadBalancer.ingress
 
-        await until(let_go)
+        await until(is_released)
         await world.change("a", type="LoadBalancer")
         await world.address("a")
 
@@ -139,8 +139,8 @@ async def test_load_balancers_are_updated_when_nodes_are_added_or_excluded(world
         excluded = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
         await world.client.patch(NODES, "n", {"metadata": {"labels": excluded}})
 
-        async def told_again():
+        async def is_reported_again():
             events = (await world.client.list(EVENTS, namespace="default")).items
             return [one.count for one in events if one.reason == "UnAvailableLoadBalancer"] == [2]
 
-        await until(told_again)
+        await until(is_reported_again)

@@ -44,13 +44,13 @@ class World:
             return None
 
     async def address(self, name):
-        """Where the Service's balancer is, as soon as it is told."""
+        """Where the Service's balancer is, as soon as it is reported."""
 
-        async def told():
+        async def is_reported():
             ingress = (await self.service(name)).status.loadBalancer.ingress
             return [(one.ip, one.ipMode) for one in ingress or ()]
 
-        ((ip, mode),) = await until(told)
+        ((ip, mode),) = await until(is_reported)
         assert mode == "VIP"
         return ip
 
@@ -59,9 +59,9 @@ class World:
 
         async def all_there():
             events = (await self.client.list(EVENTS, namespace="default")).items
-            told = [one for one in events if one.involvedObject.name == name and message in one.message]
-            told.sort(key=lambda one: one.metadata.name)
-            return [one.reason for one in told][: len(reasons)] == list(reasons)
+            reported = [one for one in events if one.involvedObject.name == name and message in one.message]
+            reported.sort(key=lambda one: one.metadata.name)
+            return [one.reason for one in reported][: len(reasons)] == list(reasons)
 
         await until(all_there)
 

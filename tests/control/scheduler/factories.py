@@ -72,12 +72,12 @@ def decide_on(snapshot, asked, seed=1, by=DEFAULT):
         snapshot.nodes(),
         filters=by.filters,
         scores=by.scores,
-        tastes=by.tastes,
+        tastes=by.normalized_scores,
         prepared=by.prepare(info, snapshot),
         rng=rng,
         percentage=by.percentage,
     )
-    return cycle.choose(found, tastes=by.tastes, rankings=by.rankings_for(info, snapshot), rng=rng)
+    return cycle.choose(found, tastes=by.normalized_scores, rankings=by.rankings_for(info, snapshot), rng=rng)
 
 
 def filters_for(info, snapshot, by=DEFAULT):

@@ -39,12 +39,12 @@ def test_schedulers_run_side_by_side_and_ignore_pods_of_unknown_schedulers():
                 await made.node_of(f"p-{name}")
             assert (await made.get("p-nobody")).spec.nodeName is None
 
-            async def told():
+            async def is_reported():
                 events = (await made.client.list(EVENTS)).items
                 found = {one.involvedObject.name: one.source.component for one in events if one.reason == "Scheduled"}
                 return found == {"p-default-scheduler": "default-scheduler", "p-mine": "mine"}
 
-            await until(told, "both to tell of it by their names")
+            await until(is_reported, "both to tell of it by their names")
 
     run(main())
 

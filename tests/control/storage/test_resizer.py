@@ -29,10 +29,10 @@ def test_node_expansion_is_marked_pending_and_other_conditions_are_kept():
     resizer, writes = VolumeResizer(context(config, persistentvolumeclaims=[asks], persistentvolumes=[has])), Writes()
     assert resizer.watches()
     asyncio.run(resizer.reconcile("d/c", writes))
-    (_, grown), (_, told) = writes.written
+    (_, grown), (_, reported) = writes.written
     assert grown["spec"] == {"capacity": {"storage": "2Gi"}}
-    assert [one["type"] for one in told["status"]["conditions"]] == ["Mine", "FileSystemResizePending"]
-    assert told["status"]["allocatedResourceStatuses"] == {"storage": "NodeResizePending"}
+    assert [one["type"] for one in reported["status"]["conditions"]] == ["Mine", "FileSystemResizePending"]
+    assert reported["status"]["allocatedResourceStatuses"] == {"storage": "NodeResizePending"}
 
 
 ERROR, PENDING = condition("ControllerResizeError"), condition("FileSystemResizePending")
@@ -75,6 +75,6 @@ def test_claim_reports_a_size_that_the_driver_rejected(code, states):
     resizer, writes = VolumeResizer(context(config, persistentvolumeclaims=[asks], persistentvolumes=[has])), Writes()
     with pytest.raises(StatusError, match="failed"):
         asyncio.run(resizer.reconcile("d/c", writes))
-    told = [change["status"] for _, change in writes.written]
-    assert [one.get("allocatedResourceStatuses", {}).get("storage") for one in told] == states
-    assert [one["conditions"][0]["type"] for one in told] == ["ControllerResizeError"] * len(states)
+    reported = [change["status"] for _, change in writes.written]
+    assert [one.get("allocatedResourceStatuses", {}).get("storage") for one in reported] == states
+    assert [one["conditions"][0]["type"] for one in reported] == ["ControllerResizeError"] * len(states)

@@ -18,8 +18,8 @@ def test_a_secret_may_be_named_after_the_claim_and_its_volume():
 
 
 def test_default_secret_applies_to_all_operations_without_their_own():
-    told = named("all", "a", "secret") | named("stage", "a")
-    found = [secret(told, purpose, "pv-1", CLAIM) for purpose in ("node-stage", "provisioner")]
+    parameters = named("all", "a", "secret") | named("stage", "a")
+    found = [secret(parameters, purpose, "pv-1", CLAIM) for purpose in ("node-stage", "provisioner")]
     assert [one and one.name for one in found] == ["stage", "all"]
 
 

@@ -13,7 +13,7 @@ from minik8s.kit.crypto.tls import Authority, server_context
 from minik8s.kit.net.connection_errors import message_of
 
 
-async def fault_of(url: str, proxy: str | None = None) -> str:
+async def error_of(url: str, proxy: str | None = None) -> str:
     async with aiohttp.ClientSession() as session:
         try:
             await session.get(url, proxy=proxy)
@@ -41,7 +41,7 @@ def test_untrusted_server_certificate_is_described(tmp_path, host, words):
         tls = server_context(Authority(tmp_path).issue("server", user="server", hosts=[host])) if host else None
         runner, port = await serve(tls)
         try:
-            assert await fault_of(f"https://127.0.0.1:{port}") == words
+            assert await error_of(f"https://127.0.0.1:{port}") == words
         finally:
             await runner.cleanup()
 
@@ -49,21 +49,21 @@ def test_untrusted_server_certificate_is_described(tmp_path, host, words):
 
 
 def test_refused_connection_is_described():
-    assert asyncio.run(fault_of("http://127.0.0.1:1/")) == "dial tcp 127.0.0.1:1: connect: connection refused"
+    assert asyncio.run(error_of("http://127.0.0.1:1/")) == "dial tcp 127.0.0.1:1: connect: connection refused"
 
 
 def test_proxy_failure_is_described():
     async def main() -> None:
         runner, port = await serve(None)
         try:
-            words = await fault_of("https://registry.example/", f"http://127.0.0.1:{port}")
+            words = await error_of("https://registry.example/", f"http://127.0.0.1:{port}")
             assert words == "proxyconnect tcp: 404 Not Found"
         finally:
             await runner.cleanup()
 
     asyncio.run(main())
     refused = "proxyconnect tcp: dial tcp 127.0.0.1:1: connect: connection refused"
-    assert asyncio.run(fault_of("http://registry.example/", "http://127.0.0.1:1")) == refused
+    assert asyncio.run(error_of("http://registry.example/", "http://127.0.0.1:1")) == refused
 
 
 def test_unknown_host_is_described():

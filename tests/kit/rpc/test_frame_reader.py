@@ -1,4 +1,4 @@
-"""What comes in, in whatever pieces, and faults that end a connection."""
+"""What comes in, in whatever pieces, and errors that end a connection."""
 
 import asyncio
 
@@ -50,7 +50,7 @@ def test_a_header_block_may_come_in_pieces():
 
 
 BLOCK_WITHOUT_PATH = b"\x83\x86"
-FAULTS = {
+ERRORS = {
     "no preface": (b"GET / HTTP/1.1\r\n\r\n", "PROTOCOL_ERROR"),
     "a huge frame": ((1 << 20).to_bytes(3, "big") + b"\x00\x00\x00\x00\x00\x01", "FRAME_SIZE_ERROR"),
     "data of no stream": (frames.frame(frames.DATA, 0, 1, b"x"), "PROTOCOL_ERROR"),
@@ -79,13 +79,13 @@ FAULTS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("fault", FAULTS)
-def test_protocol_error_ends_the_connection_with_its_code(fault):
-    data, code = FAULTS[fault]
+@pytest.mark.parametrize("error", ERRORS)
+def test_protocol_error_ends_the_connection_with_its_code(error):
+    data, code = ERRORS[error]
 
     async def main() -> None:
         async with serving() as (_, _, port):
-            first = b"" if fault == "no preface" else frames.PREFACE + DEFAULT_SETTINGS
+            first = b"" if error == "no preface" else frames.PREFACE + DEFAULT_SETTINGS
             peer = await Peer.connect(port, first=first + data)
             assert (await peer.farewell())[0] == code
 

@@ -15,9 +15,9 @@ def test_diff_shows_that_secrets_change_and_not_what_they_are(
     server.objects["/api/v1/namespaces/default/secrets/s"] = secret | {"data": {"same": "b2xk", "other": "b2xk"}}
     file.write_text(json.dumps(secret | {"data": {"same": "b2xk", "other": "bmV3", "more": "bmV3"}}))
     assert run(server, "diff", "--server-side", "-f", str(file)) == 1
-    told = capfd.readouterr().out
-    assert "-  other: '*** (before)'\n+  more: '***'\n+  other: '*** (after)'\n   same: '***'\n" in told
-    assert not {"b2xk", "bmV3"} & set(told.split())
+    output = capfd.readouterr().out
+    assert "-  other: '*** (before)'\n+  more: '***'\n+  other: '*** (after)'\n   same: '***'\n" in output
+    assert not {"b2xk", "bmV3"} & set(output.split())
 
 
 def test_diff_exit_code_distinguishes_errors_from_differences(server: Server, file: Path):

@@ -8,7 +8,7 @@ SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "sp
 
 
 @pytest.mark.parametrize(
-    ("line", "told"),
+    ("line", "expected"),
     [
         ("service s --name=t --port=80 --selector=app=web --dry-run=client -o yaml", "  selector:\n    app: web\n"),
         ("configmap a --port=80 --selector=app=web", "error: cannot expose a ConfigMap\n"),
@@ -16,8 +16,8 @@ SERVICE = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "s"}, "sp
     ],
 )
 def test_expose_makes_the_service_that_is_asked_for(
-    server: Server, capsys: pytest.CaptureFixture[str], line: str, told: str
+    server: Server, capsys: pytest.CaptureFixture[str], line: str, expected: str
 ):
     server.objects["/api/v1/namespaces/default/services/s"] = SERVICE
     run(server, "expose", *line.split())
-    assert told in "".join(capsys.readouterr())
+    assert expected in "".join(capsys.readouterr())

@@ -39,8 +39,8 @@ def test_a_revision_has_the_cause_that_it_or_its_template_names(deployment: Serv
         ["3", "<none>"],
     ]
     run(deployment, "rollout", "history", "deployment/web", "--revision=2")
-    told = capsys.readouterr().out
-    assert f"  Labels:\tapp=web\n\thash=h\n  Annotations:\t{CHANGE_CAUSE}: its own\n" in told
+    output = capsys.readouterr().out
+    assert f"  Labels:\tapp=web\n\thash=h\n  Annotations:\t{CHANGE_CAUSE}: its own\n" in output
 
 
 def test_a_deployment_names_all_its_replicasets(deployment: Server, capsys: pytest.CaptureFixture[str]):

@@ -48,7 +48,7 @@ def test_position_of_the_double_dash_is_recorded():
 
 
 @pytest.mark.parametrize(
-    ("line", "told"),
+    ("line", "expected"),
     [
         ("--nope", "unknown flag: --nope"),
         ("-ix", "unknown shorthand flag: 'x' in -ix"),
@@ -59,10 +59,10 @@ def test_position_of_the_double_dash_is_recorded():
         ("--timeout=5", 'time: missing unit in duration "5"'),
     ],
 )
-def test_usage_errors_match_kubectl(line: str, told: str):
+def test_usage_errors_match_kubectl(line: str, expected: str):
     with pytest.raises(CommandError) as raised:
         parse(FLAGS, line.split())
-    assert told in str(raised.value)
+    assert expected in str(raised.value)
 
 
 def test_the_command_is_the_first_word_that_belongs_to_no_flag():

@@ -9,7 +9,7 @@ from minik8s.kubectl.kustomize.build import build
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "expected"),
     [
         (None, "unable to find one of 'kustomization.yaml', 'kustomization.yml' or 'Kustomization'"),
         ("resources: [.]", "cycle detected"),
@@ -28,12 +28,12 @@ from minik8s.kubectl.kustomize.build import build
         ("patches: [{target: {kind: Pod}, patch: '[{op: remove, path: /a}]'}]", "unable to parse SM or JSON patch"),
     ],
 )
-def test_invalid_kustomization_is_reported(tmp_path: Path, text: str | None, told: str):
+def test_invalid_kustomization_is_reported(tmp_path: Path, text: str | None, expected: str):
     if text is not None:
         (tmp_path / "kustomization.yaml").write_text(text)
     with pytest.raises(CommandError) as raised:
         build(str(tmp_path))
-    assert told in str(raised.value)
+    assert expected in str(raised.value)
 
 
 def test_files_are_read_however_they_were_saved(tmp_path: Path):

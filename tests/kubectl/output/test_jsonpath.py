@@ -14,16 +14,16 @@ def test_a_path_stands_with_and_without_its_braces(path: str):
 
 
 @pytest.mark.parametrize(
-    ("template", "told"),
+    ("template", "expected"),
     [
         ("{.items[0", "error parsing jsonpath {.items[0, unterminated array"),
         ("{.items[9].name}", "array index out of bounds: index 9, length 2"),
     ],
 )
-def test_jsonpath_errors_are_reported(template: str, told: str):
+def test_jsonpath_errors_are_reported(template: str, expected: str):
     with pytest.raises(CommandError) as failure:
         render(template, LIST)
-    assert str(failure.value) == told
+    assert str(failure.value) == expected
 
 
 def test_several_jsonpaths_are_rejected():

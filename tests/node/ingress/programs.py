@@ -33,14 +33,14 @@ async def program(name: str, ip: str = "127.79.1.1", *, tls: ssl.SSLContext | No
         if http.path == "/break-off":
             http.transport.abort()
         body = await http.read()
-        told = {
+        echoed = {
             "name": name,
             "method": http.method,
             "target": http.raw_path,
             "headers": [[key.lower(), value] for key, value in http.headers.items()],
             "body": len(body),
         }
-        answer = web.json_response(told, status=int(http.query.get("status", 200)))
+        answer = web.json_response(echoed, status=int(http.query.get("status", 200)))
         answer.headers.add("Set-Cookie", "a=1")
         answer.headers.add("Set-Cookie", "b=2")
         return answer

@@ -1,4 +1,4 @@
-"""The controller: what is in the API becomes answers, and Ingresses are told of it."""
+"""The controller: what is in the API becomes answers, and Ingresses get its status."""
 
 import asyncio
 import base64
@@ -98,13 +98,13 @@ async def test_ingress_gets_its_address_and_error_events():
 
         await until(lambda: has([config.ip]))
 
-        async def is_told() -> bool:
+        async def is_reported() -> bool:
             events = await admin.list(EVENTS, namespace="default")
-            told = {(each.type, each.reason, each.message) for each in events.items}
-            fault = ("Warning", "Misconfigured", 'service "default/web" does not exist')
-            return {("Normal", "Sync", "Scheduled for sync"), fault} <= told
+            reported = {(each.type, each.reason, each.message) for each in events.items}
+            error = ("Warning", "Misconfigured", 'service "default/web" does not exist')
+            return {("Normal", "Sync", "Scheduled for sync"), error} <= reported
 
-        await until(is_told)
+        await until(is_reported)
         await admin.patch(INGRESSES, "web", {"spec": {"ingressClassName": "other"}}, namespace="default")
         await until(lambda: has([]))
 

@@ -14,8 +14,8 @@ from tests.ports import free_port
 async def answer_http(request: web.Request) -> web.Response:
     """`/STATUS`, `/to?PLACE`, `/headers`; `/slow` never answers, `/round` leads to itself."""
     if request.path == "/headers":
-        told = {name: value for name, value in request.headers.items() if name != "Host"}
-        return web.Response(status=200 if told == dict(request.query) else 500)
+        headers = {name: value for name, value in request.headers.items() if name != "Host"}
+        return web.Response(status=200 if headers == dict(request.query) else 500)
     if request.path in ("/to", "/round"):
         return web.Response(status=302, headers={"Location": request.query_string or "/round"}, text="elsewhere")
     if request.path == "/slow":

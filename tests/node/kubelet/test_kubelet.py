@@ -147,10 +147,10 @@ def test_a_crashing_container_is_restarted_ever_more_slowly(tmp_path):
         assert container_state(pod).lastState.terminated.exitCode == 1
         assert "restarting failed container=c" in container_state(pod).state.waiting.message
 
-        async def is_told() -> bool:
+        async def is_reported() -> bool:
             return "BackOff" in await event_reasons(w, "crash")
 
-        await until(is_told)
+        await until(is_reported)
         assert pod.status.phase == "Running"
 
         def are_few() -> bool:
@@ -292,11 +292,11 @@ def test_terminating_claim_is_not_mounted(node):
         volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
         await w.create("late", "sleep", "1000", container=MOUNTS_V, volumes=volumes)
 
-        async def is_told() -> bool:
+        async def is_reported() -> bool:
             events = await w.client.list(EVENTS, namespace="default")
             return any("PVC is being deleted" in (event.message or "") for event in events.items)
 
-        await until(is_told)
+        await until(is_reported)
 
     node.run(scenario)
 

@@ -161,17 +161,17 @@ def test_link_changes_are_reported() -> None:
     place = Place()
 
     async def main() -> None:
-        told: list[int] = []
-        with links.followed(told.append):
+        reported: list[int] = []
+        with links.followed(reported.append):
             place.ip("link add here type veth peer name there", "link set here up")
             index = place.call(lambda: socket.if_nametoindex("here"))
-            await until(lambda: index in told)
-            assert links.ANY not in told
+            await until(lambda: index in reported)
+            assert links.ANY not in reported
             place.ip("route add 192.0.2.0/24 dev here", "route add default via 192.0.2.1")
-            await until(lambda: links.ANY in told)
-            told.clear()
+            await until(lambda: links.ANY in reported)
+            reported.clear()
             place.ip(*(f"link set here mtu {1000 + number}" for number in range(500)))
-            await until(lambda: links.ANY in told)  # More than the kernel keeps for who does not read.
+            await until(lambda: links.ANY in reported)  # More than the kernel keeps for who does not read.
 
     place.call(lambda: asyncio.run(main()))
     place.close()

@@ -22,18 +22,18 @@ from tests.node.runtime.images.tars import entry, image, oci_archive, tar
 
 
 class PausingEngine(ProcessEngine):
-    """Pauses while a sandbox or a container starts, until `may_go_on`; with a `fault` the sandbox fails then."""
+    """Pauses while a sandbox or a container starts, until `may_go_on`; with an `error` the sandbox fails then."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(State(root), EngineOptions(mount_namespaces=False), SystemClock())
         self.has_begun, self.may_go_on = asyncio.Event(), asyncio.Event()
-        self.fault: Exception | None = None
+        self.error: Exception | None = None
         self.programs: list[Any] = []
 
     async def start_sandbox(self, record, config):
         await self._pause()
-        if self.fault:
-            raise self.fault
+        if self.error:
+            raise self.error
         return await super().start_sandbox(record, config)
 
     async def start(self, bundle):
@@ -91,7 +91,7 @@ def test_sandbox_failure_after_its_caller_has_left_is_no_internal_error(tmp_path
         await engine.has_begun.wait()
         starting.cancel()
         await asyncio.wait([starting])
-        engine.fault = failed("the network is gone")
+        engine.error = failed("the network is gone")
         engine.may_go_on.set()
         await caller.service.stop_all(0)
 
@@ -141,7 +141,7 @@ def test_a_container_that_is_removed_while_it_starts_leaves_nothing(tmp_path):
 
 
 def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
-    """Not by a group of faults, which the server takes for a bug."""
+    """Not by a group of errors, which the server takes for a bug."""
 
     async def main() -> None:
         engine = PausingEngine(tmp_path)

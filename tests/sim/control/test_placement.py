@@ -125,8 +125,8 @@ def test_higher_priority_pod_preempts_and_its_victim_gets_the_reason():
             )
             uid = made.pods.get("default/urgent").metadata.uid
             await asyncio.sleep(1)
-            told = {(one.reason, one.message) for one in (await made.client.list(EVENTS)).items}
-            assert ("Preempted", f"Preempted by pod {uid} on node {node}") in told
+            reported = {(one.reason, one.message) for one in (await made.client.list(EVENTS)).items}
+            assert ("Preempted", f"Preempted by pod {uid} on node {node}") in reported
 
     run(main())
 

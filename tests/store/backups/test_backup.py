@@ -37,9 +37,9 @@ def test_a_backup_holds_the_whole_state_and_its_digest():
     assert data[-32:] == hashlib.sha256(data[:-32]).digest()
     restored = backup.read(io.BytesIO(data))
     assert b"".join(backup.pieces(restored)) == data
-    told = backup.summary(restored, len(data))
-    assert (told.revision, told.keys, told.size_bytes) == (21, 7, len(data))
-    assert told.hash == machine().space.mvcc.hash_kv()[0]
+    summary = backup.summary(restored, len(data))
+    assert (summary.revision, summary.keys, summary.size_bytes) == (21, 7, len(data))
+    assert summary.hash == machine().space.mvcc.hash_kv()[0]
 
 
 def test_a_restored_cluster_is_a_new_one_whose_leases_still_end():

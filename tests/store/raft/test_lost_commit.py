@@ -1,4 +1,4 @@
-"""The fault that made us distrust PySyncObj (S1), on links that keep order and without any disk fault.
+"""The bug that made us distrust PySyncObj (S1), on links that keep order and without any disk fault.
 
 A success ack rewinds the leader, who sends again; the follower truncates what it acknowledged; the leader dies:
 acknowledged writes are gone.

@@ -255,15 +255,15 @@ def test_s6_ours_keeps_some_for_slow_followers():
 
 def test_s7_stock_retries_a_failing_entry_forever_and_silently():
     node = leader("")
-    told = []
-    node.fail(callback=lambda *outcome: told.append(outcome))
+    reported = []
+    node.fail(callback=lambda *outcome: reported.append(outcome))
     for _ in range(5):
         try:
             tick(node)
         except ZeroDivisionError:
             continue
     assert node.tries > 1
-    assert told == []
+    assert reported == []
 
 
 # S8: a conflict is found one entry per round. Ours, in a few rounds: test_core.
@@ -311,15 +311,15 @@ def test_s9_ours_sends_in_the_same_turn():
 def test_s10_stock_never_calls_back_for_a_command_that_was_not_sent():
     follower = member()
     append(follower)
-    told = []
+    reported = []
     Links.send, sent = lambda self, node, message: False, Links.send
     try:
-        follower.put(1, callback=lambda *outcome: told.append(outcome))
+        follower.put(1, callback=lambda *outcome: reported.append(outcome))
         for _ in range(100):
             follower.doTick()
     finally:
         Links.send = sent
-    assert told == []
+    assert reported == []
 
 
 # S11: large entries in pieces, of which the last may be taken for the end too early.

@@ -224,7 +224,7 @@ def test_peer_with_an_unknown_protocol_is_disconnected(tmp_path, data, why):
 
 def test_silent_peer_is_disconnected_and_others_can_connect(tmp_path):
     async def scenario():
-        both = configs(tmp_path, "ab", secure=False, hello_timeout_s=0.3, max_strangers=4)
+        both = configs(tmp_path, "ab", secure=False, hello_timeout_s=0.3, max_unidentified=4)
         async with Net(both["b"]) as b:
             silent = [await dial(both["b"]) for _ in range(20)]
             for reader, _ in silent:

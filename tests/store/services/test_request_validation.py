@@ -18,7 +18,7 @@ from tests.store.state.test_txn import delete, get, nested, put
 
 
 @pytest.mark.parametrize(
-    ("operations", "fault"),
+    ("operations", "error"),
     [
         ([put("a"), put("a")], DUPLICATE_KEY),
         ([put("a"), delete("a")], DUPLICATE_KEY),
@@ -42,11 +42,11 @@ from tests.store.state.test_txn import delete, get, nested, put
     ],
 )
 @pytest.mark.parametrize("branch", ["success", "failure"])
-def test_a_request_is_checked_in_both_branches(operations, fault, branch):
+def test_a_request_is_checked_in_both_branches(operations, error, branch):
     request = rpc.TxnRequest(**{branch: operations})
-    if fault is None:
+    if error is None:
         request_validation.check_txn(request, operations_max=4)
         return
     with pytest.raises(EtcdError) as caught:
         request_validation.check_txn(request, operations_max=4)
-    assert caught.value.fault == fault
+    assert caught.value.kind == error

@@ -79,7 +79,7 @@ def test_of_concurrent_creations_of_one_key_one_succeeds():
 
 
 @pytest.mark.parametrize(
-    ("error", "fault"),
+    ("error", "problem"),
     [
         (raft.ProposalTimeout(), REQUEST_TIMED_OUT),
         (raft.ReadTimeout(), REQUEST_TIMED_OUT),
@@ -89,7 +89,7 @@ def test_of_concurrent_creations_of_one_key_one_succeeds():
         (raft.CommandTooLarge(), REQUEST_TOO_LARGE),
     ],
 )
-def test_consensus_errors_reach_the_client_as_etcd_errors(error, fault):
+def test_consensus_errors_reach_the_client_as_etcd_errors(error, problem):
     async def main() -> None:
         service = failing_service(error)
         for call in (
@@ -98,7 +98,7 @@ def test_consensus_errors_reach_the_client_as_etcd_errors(error, fault):
         ):
             with pytest.raises(EtcdError) as caught:
                 await call
-            assert caught.value.fault == fault
+            assert caught.value.kind == problem
         assert service.pending == 0
         await service.range(rpc.RangeRequest(key=b"a", serializable=True).SerializeToString())
 
@@ -106,18 +106,18 @@ def test_consensus_errors_reach_the_client_as_etcd_errors(error, fault):
 
 
 @pytest.mark.parametrize(
-    ("request_", "fault"),
+    ("request_", "error"),
     [
         (b"\xff\xff", MALFORMED),
         (b"", EMPTY_KEY),
         (rpc.PutRequest(key=b"a", value=b"x" * (3 << 19)).SerializeToString(), REQUEST_TOO_LARGE),
     ],
 )
-def test_a_bad_request_is_refused_before_it_is_proposed(request_, fault):
+def test_a_bad_request_is_refused_before_it_is_proposed(request_, error):
     async def main() -> None:
         with pytest.raises(EtcdError) as caught:
             await failing_service(AssertionError()).put(request_)
-        assert caught.value.fault == fault
+        assert caught.value.kind == error
 
     asyncio.run(main())
 

@@ -37,7 +37,7 @@ def test_nospace_alarm_rejects_new_data(command):
     machine = machine_with(rpc.NOSPACE)
     result = machine.apply(command)
     assert isinstance(result, EtcdError)
-    assert result.fault == NO_SPACE
+    assert result.kind == NO_SPACE
     assert machine.space.mvcc.revision == 2
 
 
@@ -49,7 +49,7 @@ def test_nospace_alarm_allows_freeing_space(command):
 @pytest.mark.parametrize("command", [PUT, DELETE, TXN_DELETE, GRANT, REVOKE, COMPACT])
 def test_corrupt_alarm_rejects_all_requests(command):
     machine = machine_with(rpc.CORRUPT)
-    assert machine.apply(command).fault == CORRUPT
+    assert machine.apply(command).kind == CORRUPT
     with pytest.raises(EtcdError, match="corrupt cluster"):
         machine.alarms.check_read()
 

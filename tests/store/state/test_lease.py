@@ -34,12 +34,12 @@ def test_grants_are_clamped_named_and_refused_as_etcd_does():
             assert (await world.grant(7, 0)).TTL == 2
             drawn = await world.grant(0, 60)
             assert drawn.ID > 0
-            for lease_id, ttl_s, fault in [(7, 60, LEASE_EXISTS), (8, 9_000_000_001, LEASE_TTL_TOO_LARGE)]:
+            for lease_id, ttl_s, error in [(7, 60, LEASE_EXISTS), (8, 9_000_000_001, LEASE_TTL_TOO_LARGE)]:
                 with pytest.raises(EtcdError) as caught:
                     await world.grant(lease_id, ttl_s)
-                assert caught.value.fault == fault
+                assert caught.value.kind == error
             with pytest.raises(EtcdError) as caught:
                 await world.service.lease_revoke(rpc.LeaseRevokeRequest(ID=99))
-            assert caught.value.fault == LEASE_NOT_FOUND
+            assert caught.value.kind == LEASE_NOT_FOUND
 
     asyncio.run(main())

@@ -96,7 +96,7 @@ def test_compaction_keeps_what_reads_from_its_revision_on_can_see():
         for revision in range(1, compacted):
             with pytest.raises(EtcdError) as caught:
                 mvcc.range(b"a", b"", revision=revision)
-            assert caught.value.fault == COMPACTED
+            assert caught.value.kind == COMPACTED
 
 
 def test_compaction_drops_older_versions():
@@ -108,13 +108,13 @@ def test_compaction_drops_older_versions():
     assert mvcc.size_bytes == only.size_bytes
 
 
-@pytest.mark.parametrize(("revision", "fault"), [(-1, COMPACTED), (3, COMPACTED), (2, COMPACTED), (6, FUTURE_REVISION)])
-def test_compaction_refuses_revisions_done_or_yet_to_come(revision, fault):
+@pytest.mark.parametrize(("revision", "error"), [(-1, COMPACTED), (3, COMPACTED), (2, COMPACTED), (6, FUTURE_REVISION)])
+def test_compaction_refuses_revisions_done_or_yet_to_come(revision, error):
     mvcc = written(("a", "1"), ("a", "2"), ("a", "3"))
     mvcc.compact(3)
     with pytest.raises(EtcdError) as caught:
         mvcc.compact(revision)
-    assert caught.value.fault == fault
+    assert caught.value.kind == error
 
 
 def test_compaction_at_zero_is_allowed_once():
@@ -135,7 +135,7 @@ def test_revision_bump_keeps_all_keys_and_compacts_earlier_revisions(compacted):
     assert mvcc.size_bytes == len(mvcc.range(b"a", b"")[0][0].framed), "a tombstone would stay for ever"
     with pytest.raises(EtcdError) as caught:
         mvcc.held_revision(5)
-    assert caught.value.fault == COMPACTED
+    assert caught.value.kind == COMPACTED
     mvcc.put(b"a", b"3", 0)
     mvcc.commit()
     assert [record.mod_revision for record in mvcc.batch(1006)] == [1006]

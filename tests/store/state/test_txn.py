@@ -91,7 +91,7 @@ def test_branches_are_decided_before_the_first_write():
 
 
 @pytest.mark.parametrize(
-    ("operation", "fault"),
+    ("operation", "error"),
     [
         (put("b", lease=7), LEASE_NOT_FOUND),
         (put("x", ignore_value=True), KEY_NOT_FOUND),
@@ -99,11 +99,11 @@ def test_branches_are_decided_before_the_first_write():
         (get("a", revision=9), FUTURE_REVISION),
     ],
 )
-def test_a_refused_operation_leaves_nothing_of_its_transaction(operation, fault):
+def test_a_refused_operation_leaves_nothing_of_its_transaction(operation, error):
     space = space_with(a="1")
     with pytest.raises(EtcdError) as caught:
         run(space, rpc.TxnRequest(success=[put("c", "1"), nested([operation])]))
-    assert caught.value.fault == fault
+    assert caught.value.kind == error
     assert not space.mvcc.commit()
     assert space.mvcc.get(b"c") is None
 

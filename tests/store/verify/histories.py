@@ -1,4 +1,4 @@
-"""Histories as clients of a faultless store may have seen them, and how to spoil one."""
+"""Histories as clients of a correct store may have seen them, and how to spoil one."""
 
 import random
 
@@ -35,7 +35,7 @@ def ranged(revision: int, *kvs: KeyValue) -> CallResponse:
 
 
 def history(seed: int, *, count: int = 300, episode: int = 100) -> list:
-    """What clients of a faultless store may have seen: calls that overlap, some answers lost, and two watches."""
+    """What clients of a correct store may have seen: calls that overlap, some answers lost, and two watches."""
     rng = random.Random(seed)
     state, now_s, replies, records = State(), 0.0, [WatchResponse(0.0, 1, is_created=True)], []
     for number in range(1, count + 1):

@@ -9,7 +9,7 @@ from tests.store.verify.histories import A1, call, history, ranged
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_faultless_history_is_accepted_in_any_overlap_of_its_calls(seed):
+def test_a_correct_history_is_accepted_in_any_overlap_of_its_calls(seed):
     report = verify(history(seed))
     assert report.is_good, report.violations
     assert report.episodes == 3 and report.acked > 50 and report.unknown

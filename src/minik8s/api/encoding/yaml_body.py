@@ -49,7 +49,7 @@ def repeated(tree: Any) -> tuple[str, ...]:
 
 def as_error(faults: Sequence[str]) -> str:
     """Combines errors into one message, for requests that are rejected."""
-    return "yaml: unmarshal errors:" + "".join(f"\n  {fault}" for fault in faults)
+    return "yaml: unmarshal errors:" + "".join(f"\n  {error}" for error in faults)
 
 
 def _describe(error: yaml.YAMLError) -> str:

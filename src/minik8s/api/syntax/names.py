@@ -77,47 +77,47 @@ def _regex_error(why: str, pattern: str, *examples: str) -> str:
 
 def dns_label_faults(text: str) -> list[str]:
     """Errors of a name that must be a DNS label: namespaces, containers."""
-    faults = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
+    errors = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
     if not _matches(_LABEL, text):
         if _matches(_SUBDOMAIN, text):
-            faults.append("must not contain dots")
+            errors.append("must not contain dots")
         else:
-            faults.append(_regex_error(_LABEL_WRONG, _LABEL, "my-name", "123-abc"))
-    return faults
+            errors.append(_regex_error(_LABEL_WRONG, _LABEL, "my-name", "123-abc"))
+    return errors
 
 
 def dns_subdomain_faults(text: str, *, unit: str = "characters") -> list[str]:
     """Errors of a name that must be a DNS subdomain, which may contain dots: most objects."""
-    faults = [_too_long(SUBDOMAIN_CHARS_MAX, unit)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    errors = [_too_long(SUBDOMAIN_CHARS_MAX, unit)] if len(text) > SUBDOMAIN_CHARS_MAX else []
     if not _matches(_SUBDOMAIN, text):
-        faults.append(_regex_error(_SUBDOMAIN_WRONG, _SUBDOMAIN, "example.com"))
-    return faults
+        errors.append(_regex_error(_SUBDOMAIN_WRONG, _SUBDOMAIN, "example.com"))
+    return errors
 
 
 def search_domain_faults(text: str) -> list[str]:
     """Errors of a DNS search domain, which may contain underscores."""
-    faults = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
     if not _matches(_UNDERSCORED, text):
         why = _SUBDOMAIN_WRONG.replace("characters, '-'", "characters, '_', '-'")
-        faults.append(_regex_error(why, _UNDERSCORED, "example.com"))
-    return faults
+        errors.append(_regex_error(why, _UNDERSCORED, "example.com"))
+    return errors
 
 
 def wildcard_faults(text: str) -> list[str]:
     """Errors of a wildcard DNS name: `*.example.com`."""
-    faults = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
+    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(text) > SUBDOMAIN_CHARS_MAX else []
     pattern = rf"\*\.{_SUBDOMAIN}"
     if not _matches(pattern, text):
-        faults.append(_regex_error(_WILDCARD_WRONG, pattern, "*.example.com"))
-    return faults
+        errors.append(_regex_error(_WILDCARD_WRONG, pattern, "*.example.com"))
+    return errors
 
 
 def dns_1035_label_faults(text: str) -> list[str]:
     """Errors of a DNS label that must start with a letter: Services."""
-    faults = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
+    errors = [_too_long(LABEL_CHARS_MAX)] if len(text) > LABEL_CHARS_MAX else []
     if not _matches(_LABEL_1035, text):
-        faults.append(_regex_error(_LABEL_1035_WRONG, _LABEL_1035, "my-name", "abc-123"))
-    return faults
+        errors.append(_regex_error(_LABEL_1035_WRONG, _LABEL_1035, "my-name", "abc-123"))
+    return errors
 
 
 def label_key_faults(key: str) -> list[str]:
@@ -128,40 +128,40 @@ def label_key_faults(key: str) -> list[str]:
             f"a valid label key {_regex_error(_QUALIFIED_WRONG, _QUALIFIED, 'MyName', 'my.name', '123-abc')} "
             "with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
         ]
-    faults = []
+    errors = []
     if slash and not prefix:
-        faults.append("prefix part must be non-empty")
+        errors.append("prefix part must be non-empty")
     elif slash:
-        faults += [f"prefix part {fault}" for fault in dns_subdomain_faults(prefix, unit="bytes")]
+        errors += [f"prefix part {error}" for error in dns_subdomain_faults(prefix, unit="bytes")]
     if not name:
-        faults.append("name part must be non-empty")
+        errors.append("name part must be non-empty")
     elif len(name) > LABEL_CHARS_MAX:
-        faults.append(f"name part {_too_long(LABEL_CHARS_MAX, 'bytes')}")
+        errors.append(f"name part {_too_long(LABEL_CHARS_MAX, 'bytes')}")
     if not _matches(_QUALIFIED, name):
-        faults.append(f"name part {_regex_error(_QUALIFIED_WRONG, _QUALIFIED, 'MyName', 'my.name', '123-abc')}")
-    return faults
+        errors.append(f"name part {_regex_error(_QUALIFIED_WRONG, _QUALIFIED, 'MyName', 'my.name', '123-abc')}")
+    return errors
 
 
 def label_value_faults(value: str) -> list[str]:
     """Errors of the value of a label."""
-    faults = [_too_long(LABEL_CHARS_MAX, "bytes")] if len(value) > LABEL_CHARS_MAX else []
+    errors = [_too_long(LABEL_CHARS_MAX, "bytes")] if len(value) > LABEL_CHARS_MAX else []
     if not _matches(_LABEL_VALUE, value):
-        faults.append(_regex_error(_LABEL_VALUE_WRONG, _LABEL_VALUE, "MyValue", "my_value", "12345"))
-    return faults
+        errors.append(_regex_error(_LABEL_VALUE_WRONG, _LABEL_VALUE, "MyValue", "my_value", "12345"))
+    return errors
 
 
 def config_key_faults(key: str) -> list[str]:
     """Errors of a key in a ConfigMap or Secret, which becomes a file name."""
-    faults = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(key) > SUBDOMAIN_CHARS_MAX else []
+    errors = [_too_long(SUBDOMAIN_CHARS_MAX)] if len(key) > SUBDOMAIN_CHARS_MAX else []
     if not _matches(_CONFIG_KEY, key):
-        faults.append(_regex_error(_CONFIG_KEY_WRONG, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))
+        errors.append(_regex_error(_CONFIG_KEY_WRONG, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))
     if key == ".":
-        faults.append("must not be '.'")
+        errors.append("must not be '.'")
     elif key == "..":
-        faults.append("must not be '..'")
+        errors.append("must not be '..'")
     elif key.startswith(".."):
-        faults.append("must not start with '..'")
-    return faults
+        errors.append("must not start with '..'")
+    return errors
 
 
 def env_name_faults(name: str) -> list[str]:
@@ -182,18 +182,18 @@ def identifier_faults(name: str) -> list[str]:
 
 def port_name_faults(name: str) -> list[str]:
     """Errors of the name of a port (an IANA service name)."""
-    faults = []
+    errors = []
     if len(name) > PORT_NAME_CHARS_MAX:
-        faults.append(_too_long(PORT_NAME_CHARS_MAX))
+        errors.append(_too_long(PORT_NAME_CHARS_MAX))
     if not _matches(r"[-a-z0-9]+", name):
-        faults.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
+        errors.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if _matches("[^a-z]*", name):
-        faults.append("must contain at least one letter (a-z)")
+        errors.append("must contain at least one letter (a-z)")
     if "--" in name:
-        faults.append("must not contain consecutive hyphens")
+        errors.append("must not contain consecutive hyphens")
     if name.startswith("-") or name.endswith("-"):
-        faults.append("must not begin or end with a hyphen")
-    return faults
+        errors.append("must not begin or end with a hyphen")
+    return errors
 
 
 def group_of(api_version: str) -> str:

@@ -161,16 +161,16 @@ def format_labels(labels: Mapping[str, str] | None) -> str:
 
 def requirement_fault(key: str, operator: str, values: tuple[str, ...]) -> str:
     """Returns the validation error of a requirement, with upstream's message; "" if it is valid."""
-    if faults := label_key_faults(key):
-        return f'key: Invalid value: "{key}": {"; ".join(faults)}'
+    if errors := label_key_faults(key):
+        return f'key: Invalid value: "{key}": {"; ".join(errors)}'
     if operator in ("in", "notin") and not values:
         return "values: Invalid value: []: for 'in', 'notin' operators, values set can't be empty"
     for index, value in enumerate(values):
         if operator in ("gt", "lt") and not re.fullmatch(r"[+-]?[0-9]+", value):
             why = "for 'Gt', 'Lt' operators, the value must be an integer"
             return f'values[{index}]: Invalid value: "{value}": {why}'
-        if faults := label_value_faults(value):
-            return f'values[{index}][{key}]: Invalid value: "{value}": {"; ".join(faults)}'
+        if errors := label_value_faults(value):
+            return f'values[{index}][{key}]: Invalid value: "{value}": {"; ".join(errors)}'
     return ""
 
 
@@ -213,8 +213,8 @@ class _Parser:
         key = self._next()
         if not key or key in _SYMBOLS:
             raise ValueError(f"found '{key}', expected: identifier")
-        if faults := label_key_faults(key):
-            raise ValueError(f'<nil>: Invalid value: "{key}": {"; ".join(faults)}')
+        if errors := label_key_faults(key):
+            raise ValueError(f'<nil>: Invalid value: "{key}": {"; ".join(errors)}')
         if negated or self._peek() in ("", ","):
             return Requirement(key, "!" if negated else "exists")
         word = self._next()
@@ -222,8 +222,8 @@ class _Parser:
             raise ValueError(f"found '{word}', expected: {_OPERATOR_NAMES}")
         operator = _OPERATORS[word]
         values = self._values() if operator in ("in", "notin") else (self._value(),)
-        if fault := requirement_fault(key, operator, values):
-            raise ValueError(fault)
+        if error := requirement_fault(key, operator, values):
+            raise ValueError(error)
         return Requirement(key, operator, values)
 
     def _value(self) -> str:

@@ -162,8 +162,8 @@ def leader_flags(function: Callable[..., None]) -> Callable[..., None]:
         timing = LeaderElectionTiming(
             leader_elect_lease_duration, leader_elect_renew_deadline, leader_elect_retry_period
         )
-        if fault := timing.fault():
-            raise click.UsageError(f"--leader-elect-…: {fault}")
+        if problem := timing.fault():
+            raise click.UsageError(f"--leader-elect-…: {problem}")
         if leader_elect_identity_file:
             try:
                 identity = file_locks.keep(leader_elect_identity_file, identity)

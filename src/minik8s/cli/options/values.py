@@ -150,14 +150,14 @@ def addresses(flag: str, text: str) -> dict[str, tuple[str, ...]]:
 
 
 @contextmanager
-def errors_as_messages(*faults: type[Exception]) -> Iterator[None]:
+def errors_as_messages(*errors: type[Exception]) -> Iterator[None]:
     """Ends the command with an error message instead of a traceback, if one of these exceptions is raised.
 
     OSError and errors of the API are handled as well.
     """
     try:
         yield
-    except faults as error:
+    except errors as error:
         raise click.ClickException(str(error)) from error
     except HTTPException as error:
         raise click.ClickException(f"the API request failed: {error or type(error).__name__}") from error

@@ -68,8 +68,8 @@ def select(name: str | None, data_directory: Path | None) -> Path:
     )
     if chosen not in existing:
         listed = ", ".join(sorted(existing)) or "none"
-        fault = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
-        raise ClusterError(fault if name or len(existing) < 2 else f"{fault}: select one with --name")
+        error = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
+        raise ClusterError(error if name or len(existing) < 2 else f"{error}: select one with --name")
     return data_directory / chosen
 
 

@@ -114,8 +114,8 @@ async def discover(credentials: JoinCredentials) -> bytes:
     """Return the cluster's CA certificate (PEM), after checking it."""
     anybody = trusting()
     anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
-    if fault := clock_fault(await asyncio.to_thread(_date, credentials.url, anybody), SystemClock().now_s()):
-        raise DiscoveryError(fault)
+    if error := clock_fault(await asyncio.to_thread(_date, credentials.url, anybody), SystemClock().now_s()):
+        raise DiscoveryError(error)
     transport = RestTransport(credentials.url, tls=anybody)
     try:
         info = await Client(transport, field_manager="minik8s-join").get(

@@ -201,12 +201,12 @@ def _judge(
     node: NodeInfo,
     filters: Mapping[str, Filter],
     scores: Mapping[str, tuple[Score, int]],
-    tastes: Mapping[str, NormalizedScore],
+    normalized_scores: Mapping[str, NormalizedScore],
 ) -> Verdict:
     plugin, against = first_against(info, node, filters)
     if against:
         return plugin, against, 0, ()
-    measured = [measure(info, node) for measure, _, _ in tastes.values()]
+    measured = [measure(info, node) for measure, _, _ in normalized_scores.values()]
     total = sum(score(info, node) * weight for score, weight in scores.values())
     return "", (), total, measured if any(measured) else ()
 

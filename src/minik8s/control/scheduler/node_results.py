@@ -72,11 +72,11 @@ def node_results(
         feasible,
         filters={},
         scores=profile.scores,
-        tastes=profile.tastes,
+        tastes=profile.normalized_scores,
         prepared={},
         rng=random.Random(0),  # not used, because all nodes are compared  # noqa: S311
         percentage=100,
     )
-    totals = cycle.total_scores(found, tastes=profile.tastes, rankings=profile.rankings_for(info, snapshot))
+    totals = cycle.total_scores(found, tastes=profile.normalized_scores, rankings=profile.rankings_for(info, snapshot))
     scored = [NodeResult(node.name, score=total) for node, total in zip(found.nodes, totals, strict=True)]
     return sorted(scored, key=lambda one: -one.score) + results

@@ -1,8 +1,8 @@
 """The functions that a plugin provides for the scheduling cycle.
 
-The results of `filter`, `score` and `taste` depend on one pod and one node, and are cached until the node changes.
-`prepare` and `rank` depend on the pods of the whole cluster. They are called once in each cycle, and return None for
-most pods.
+The results of `filter`, `score` and `normalized_score` depend on one pod and one node, and are cached until the node
+changes. `prepare` and `rank` depend on the pods of the whole cluster. They are called once in each cycle, and return
+None for most pods.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,5 +26,5 @@ class PluginFunctions(msgspec.Struct, frozen=True):
     filter: Filter | None = None
     prepare: Prepare | None = None
     score: Score | None = None
-    taste: tuple[Score, Scale] | None = None
+    normalized_score: tuple[Score, Scale] | None = None
     rank: Rank | None = None

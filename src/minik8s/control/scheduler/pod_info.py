@@ -59,7 +59,7 @@ class PodInfo(msgspec.Struct, frozen=True):
         return spec is not None and bool(spec.nodeSelector or (spec.affinity and spec.affinity.nodeAffinity))
 
     def shape(self) -> Hashable:
-        """Returns a value that is equal for pods with the same results of `filter`, `score` and `taste`."""
+        """Returns a value that is equal for pods with the same results of `filter`, `score` and `normalized_score`."""
         spec = self.pod.spec
         assert spec is not None
         constraints = (spec.nodeName, spec.nodeSelector, spec.affinity and spec.affinity.nodeAffinity, spec.tolerations)

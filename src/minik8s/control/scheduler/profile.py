@@ -34,9 +34,9 @@ class Profile(msgspec.Struct, frozen=True):
     filters: Mapping[str, Filter]
     prepares: Mapping[str, Prepare]
     scores: Mapping[str, tuple[Score, int]]
-    tastes: Mapping[str, NormalizedScore]
+    normalized_scores: Mapping[str, NormalizedScore]
     ranks: Mapping[str, tuple[Rank, int]]
-    guests: UserPlugins
+    user_plugins: UserPlugins
 
     def prepare(self, info: PodInfo, snapshot: Snapshot) -> dict[str, Filter]:
         """Creates the filters that depend on the whole cluster, for one pod."""
@@ -71,14 +71,14 @@ def _profile(settings: Settings, config: Configuration, path: str, client: Clien
 
     plugins = enabled(settings, points, path)
     args = {plugin_config.name: plugin_config.args for plugin_config in settings.pluginConfig}
-    guests = UserPlugins(
+    user_plugins = UserPlugins(
         {name: _create(class_, name, args.get(name) or {}, client) for name, class_ in classes.items()}, plugins
     )
     if ignored := _left_to_extenders(config):
         fit: NodeResourcesFitArgs = args[noderesources.FIT]
         args[noderesources.FIT] = replace(fit, ignoredResources=(*fit.ignoredResources, *ignored))
     parts = {name: make(args.get(name)) for name, make in PARTS.items()}
-    parts |= {name: guests.parts(name) for name in classes}
+    parts |= {name: user_plugins.parts(name) for name in classes}
     judges = {name: parts.get(name, PluginFunctions()) for name in plugins["filter"]}
     # A user's plugin can extend only preFilter.
     judges |= {name: parts[name] for name in plugins["preFilter"] if name in classes}
@@ -92,9 +92,13 @@ def _profile(settings: Settings, config: Configuration, path: str, client: Clien
         filters={name: plugin.filter for name, plugin in judges.items() if plugin.filter},
         prepares={name: plugin.prepare for name, plugin in judges.items() if plugin.prepare},
         scores={name: (plugin.score, weight) for name, (plugin, weight) in scores.items() if plugin.score},
-        tastes={name: (*plugin.taste, weight) for name, (plugin, weight) in scores.items() if plugin.taste},
+        normalized_scores={
+            name: (*plugin.normalized_score, weight)
+            for name, (plugin, weight) in scores.items()
+            if plugin.normalized_score
+        },
         ranks={name: (plugin.rank, weight) for name, (plugin, weight) in scores.items() if plugin.rank},
-        guests=guests,
+        user_plugins=user_plugins,
     )
 
 

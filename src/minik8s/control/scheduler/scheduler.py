@@ -105,8 +105,8 @@ class Scheduler:
         self._nominations = Nominations(self._snapshot)
         self._evicted: set[str] = set()  # UIDs of preempted pods, until they are gone
         # Extenders and users' plugins receive pods, and may need all of their fields.
-        has_guests = bool(self._extenders) or any(profile.guests for profile in self._profiles.values())
-        self._pods: Informer[Any] = Informer(client, PODS if has_guests else COMPACT_PODS, clock=clock, rng=rng)
+        has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
+        self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
         self._nodes = Informer(client, NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
             client, clock=clock, rng=rng, on_change=lambda: self._queue.wake(queueing_hints.VOLUMES)
@@ -274,10 +274,10 @@ class Scheduler:
 
     def _order_of(self, pod: Pod) -> Any:
         """Returns the sort key of a waiting pod; the lowest comes first."""
-        guests = self._profiles[_scheduler_name(pod)].guests
-        if guests:
+        user_plugins = self._profiles[_scheduler_name(pod)].user_plugins
+        if user_plugins:
             try:
-                if (order := guests.order_of(pod_info(pod))) is not None:
+                if (order := user_plugins.order_of(pod_info(pod))) is not None:
                     return order
             except SchedulingError as error:
                 log.warning("cannot compute a pod's place in the queue", pod=key_of(pod), error=str(error))

@@ -97,12 +97,12 @@ class SchedulingAttempts:
         except (StatusError, SchedulingError) as error:
             log.info("scheduling attempt failed", pod=info.key, error=str(error))
         finally:
-            profile.guests.end(info)
+            profile.user_plugins.end(info)
             self._devices.end(info)
             self._slots.release()
 
     async def _begin(self, profile: Profile, key: str, info: PodInfo, since: int) -> Awaitable[None]:
-        if profile.guests and (plugin := profile.guests.held_by(info)):
+        if profile.user_plugins and (plugin := profile.user_plugins.held_by(info)):
             self._queue.hold(key, plugin, ANYTHING)
             return _nothing()
         if dynamicresources.NAME in profile.enabled["preEnqueue"] and self._devices.holds(info.pod, key):
@@ -118,8 +118,8 @@ class SchedulingAttempts:
             if nominated not in ("", decision.node):
                 self._queue.wake(queueing_hints.ROOM)
             self._devices.reserve(info, decision.node)
-            if profile.guests:
-                profile.guests.reserve(info, decision.node)
+            if profile.user_plugins:
+                profile.user_plugins.reserve(info, decision.node)
             return self._bind(profile, key, info, decision.node)
         outcome, notes = await self._rescue(profile, key, info, decision)
         self._meters.tried("unschedulable", profile.name)
@@ -162,7 +162,7 @@ class SchedulingAttempts:
                 nodes,
                 filters=profile.filters,
                 scores=profile.scores,
-                tastes=profile.tastes,
+                tastes=profile.normalized_scores,
                 prepared=self._prepare(profile, info, self._snapshot),
                 rng=self._rng,
                 percentage=profile.percentage,
@@ -181,7 +181,7 @@ class SchedulingAttempts:
         rankings = profile.rankings_for(info, self._snapshot)
         if weight := profile.enabled["score"].get(dynamicresources.NAME):
             rankings |= self._devices.rankings(info, weight)
-        return cycle.choose(feasible, tastes=profile.tastes, rankings=rankings, rng=self._rng, more=more)
+        return cycle.choose(feasible, tastes=profile.normalized_scores, rankings=rankings, rng=self._rng, more=more)
 
     def _prepare(self, profile: Profile, info: PodInfo, snapshot: Snapshot) -> dict[str, cycle.Filter]:
         """Creates the filters for one pod, for the cycle and for preemption."""
@@ -201,7 +201,9 @@ class SchedulingAttempts:
                 outcome = await self._preempt(profile, self._devices.with_classes(info), decision)
             elif name == dynamicresources.NAME:
                 notes += await self._devices.deallocate(info)
-            elif profile.guests.has(name) and (node := await profile.guests.rescue(name, info, decision.reasons)):
+            elif profile.user_plugins.has(name) and (
+                node := await profile.user_plugins.rescue(name, info, decision.reasons)
+            ):
                 if self._snapshot.find(node) is None:
                     raise SchedulingError(f'running PostFilter plugin "{name}": there is no node "{node}"')
                 outcome = Preemption(node)
@@ -264,19 +266,19 @@ class SchedulingAttempts:
         self._meters.tried("scheduled", profile.name)
         log.info("pod bound", pod=info.key, node=node)
         self._event(profile, info, NORMAL, "Scheduled", f"Successfully assigned {info.key} to {node}")
-        if profile.guests:
-            await profile.guests.post_bind(info, node)
+        if profile.user_plugins:
+            await profile.user_plugins.post_bind(info, node)
 
     async def _prepare_node(self, profile: Profile, info: PodInfo, name: str) -> None:
         """Runs the steps before the binding: Permit, volumes and PreBind.
 
         Raises PodRejected, SchedulingError and StatusError.
         """
-        if profile.guests.waits():
+        if profile.user_plugins.waits():
             # Free the binding slot: the plugin may wait for other pods, which need slots themselves.
             self._slots.release()
             try:
-                await profile.guests.permit(info, name)
+                await profile.user_plugins.permit(info, name)
             finally:
                 await self._slots.acquire()
         for plugin in profile.enabled["preBind"]:
@@ -288,8 +290,8 @@ class SchedulingAttempts:
             elif plugin == dynamicresources.NAME:
                 if not await self._devices.bind(info):
                     await self._wait_for_devices(profile, info, name)
-            elif profile.guests.has(plugin):
-                await profile.guests.pre_bind(plugin, info, name)
+            elif profile.user_plugins.has(plugin):
+                await profile.user_plugins.pre_bind(plugin, info, name)
 
     async def _wait_for_devices(self, profile: Profile, info: PodInfo, node: str) -> None:
         """Waits until drivers have prepared the pod's devices. Raises SchedulingError."""
@@ -308,7 +310,7 @@ class SchedulingAttempts:
         for plugin in profile.enabled["bind"]:
             if plugin == _BINDER:
                 return await self._writes.bind(info, node)
-            if await profile.guests.bind(plugin, info, node):
+            if await profile.user_plugins.bind(plugin, info, node):
                 return None
         raise SchedulingError("binding rejected: no plugin has bound the pod")
 
@@ -342,8 +344,8 @@ class SchedulingAttempts:
             self._queue.failed(key, plugins, since=since)
 
     async def _report_failure(self, profile: Profile, info: PodInfo, error: Exception, node: str) -> None:
-        if profile.guests and node:
-            profile.guests.unreserve(info, node)
+        if profile.user_plugins and node:
+            profile.user_plugins.unreserve(info, node)
         await self._devices.unreserve(info)
         if isinstance(error, StatusError):
             raise error
@@ -374,7 +376,7 @@ class SchedulingAttempts:
 
 def _sources(profile: Profile, plugins: frozenset[str]) -> frozenset[str]:
     """Returns the plugins, and ANYTHING if users' plugins are among them, because their relevant events are unknown."""
-    return plugins | {ANYTHING} if profile.guests and any(map(profile.guests.has, plugins)) else plugins
+    return plugins | {ANYTHING} if profile.user_plugins and any(map(profile.user_plugins.has, plugins)) else plugins
 
 
 def _binding_timeout_s(profile: Profile) -> float:

@@ -56,8 +56,8 @@ def confine(place: Path, nameserver: str, held: Iterable[int] = (), cgroup: Path
             kernel.unshare(kernel.CLONE_NEWUSER | kernel.CLONE_NEWNET | kernel.CLONE_NEWNS | kernel.CLONE_NEWIPC)
             kernel.allow_inspection()
             ours.sendall(b"\n")
-            if fault := ours.recv(4096).decode().strip():
-                raise OSError(f"cannot map users into the user namespace: {fault}")
+            if error := ours.recv(4096).decode().strip():
+                raise OSError(f"cannot map users into the user namespace: {error}")
     if not granted.is_single:
         os.setgroups([])
     os.setresgid(0, 0, 0)
@@ -89,8 +89,8 @@ def close(gate_pid: int, outside: int, held: Iterable[int] = ()) -> RootlessName
         _be_keeper(writer, outside, held)
     os.close(writer)
     with os.fdopen(reader) as status_pipe:
-        if (fault := status_pipe.read()) != "ready":
-            raise OSError(f"cannot create a PID namespace for the cluster: {fault}")
+        if (error := status_pipe.read()) != "ready":
+            raise OSError(f"cannot create a PID namespace for the cluster: {error}")
     assert parent == os.getpid()
     return RootlessNamespaces(pid, gate_pid, os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY | os.O_CLOEXEC))
 

@@ -90,9 +90,9 @@ class ClientConnection(BufferedConnection):
                         call.on_headers(answer, is_last=bool(flags & frames.END_STREAM))
                 else:
                     self._on_control(kind, stream_id, flags, payload)
-        except ConnectionFault as fault:
-            self._why = f"the server broke the protocol: {fault.why}"
-            self.write_buffer.send(frames.goaway(0, fault.code, fault.why))
+        except ConnectionFault as error:
+            self._why = f"the server broke the protocol: {error.why}"
+            self.write_buffer.send(frames.goaway(0, error.code, error.why))
             self._leave()
 
     def _on_data(self, stream_id: int, flags: int, payload: bytes) -> None:

@@ -99,8 +99,8 @@ class ServerConnection(BufferedConnection):
                 self._hand_on(self._fallback(), error.data)
             else:
                 self._fail(ConnectionFault(ErrorCode.PROTOCOL_ERROR, str(error)))
-        except ConnectionFault as fault:
-            self._fail(fault)
+        except ConnectionFault as problem:
+            self._fail(problem)
 
     def _greet(self) -> None:
         limits = self.limits
@@ -281,11 +281,11 @@ class ServerConnection(BufferedConnection):
             self.write_buffer.send(frames.rst_stream(call.stream_id, ErrorCode.CANCEL))
         call.abandon()
 
-    def _fail(self, fault: ConnectionFault) -> None:
+    def _fail(self, error: ConnectionFault) -> None:
         log.warning(
             "closing the connection of a gRPC client",
             peer=str(self._transport.get_extra_info("peername")),
-            why=fault.why,
+            why=error.why,
         )
-        self.write_buffer.send(frames.goaway(self._last_stream_id, fault.code, fault.why))
+        self.write_buffer.send(frames.goaway(self._last_stream_id, error.code, error.why))
         self._leave()

@@ -156,8 +156,8 @@ class Connection:
                 if self._write_buffer.unsent_bytes > self._limits.unsent_bytes_max:
                     raise ProtocolFault("the peer does not read the responses")
                 await self._may_receive.wait()
-        except ProtocolFault as fault:
-            log.warning("closing a SPDY connection", why=str(fault))
+        except ProtocolFault as problem:
+            log.warning("closing a SPDY connection", why=str(problem))
             self._write_buffer.put(frames.goaway(self._last_peer_id, GoAwayStatus.PROTOCOL_ERROR))
         except OSError as error:
             log.debug("SPDY connection lost", error=str(error))

@@ -49,7 +49,7 @@ class SpdyStream:
         """The sent bytes that the peer has not reported as read."""
         self._is_finished = False
         self._is_ended = False
-        self._fault: str | None = None
+        self._error: str | None = None
         self._is_open = False
         self._has_answer = asyncio.Event()
         self._may_read = asyncio.Event()
@@ -60,8 +60,8 @@ class SpdyStream:
         while not self._chunks:
             if self._is_ended:
                 return b""
-            if self._fault is not None:
-                raise StreamReset(self._fault)
+            if self._error is not None:
+                raise StreamReset(self._error)
             self._may_read.clear()
             await self._may_read.wait()
         data = b"".join(self._chunks)
@@ -86,7 +86,7 @@ class SpdyStream:
 
     async def finish(self) -> None:
         """Ends the stream in the sending direction; reading continues. Does nothing if the stream has ended."""
-        if not self._is_finished and self._fault is None:
+        if not self._is_finished and self._error is None:
             self._is_finished = True
             self._carrier.send(frames.data(self.id, b"", is_last=True))
             self._forget_if_over()
@@ -104,7 +104,7 @@ class SpdyStream:
         """
         await self._has_answer.wait()
         if not self._is_open:
-            raise StreamReset(self._fault)
+            raise StreamReset(self._error)
 
     def on_reply(self) -> None:
         """Handles the peer's acceptance of the stream."""
@@ -113,7 +113,7 @@ class SpdyStream:
 
     def on_data(self, payload: bytes, *, is_last: bool) -> None:
         """Handles received data, possibly the end of the stream."""
-        if self._is_ended or self._fault is not None:
+        if self._is_ended or self._error is not None:
             return
         if payload:
             self._chunks.append(payload)
@@ -129,8 +129,8 @@ class SpdyStream:
 
     def on_loss(self, why: str) -> None:
         """Ends the stream with a reason. Received data can still be read."""
-        if self._fault is None and not (self._is_finished and self._is_ended):
-            self._fault = why
+        if self._error is None and not (self._is_finished and self._is_ended):
+            self._error = why
             self._carrier.remove_stream(self)
         for waiting in (self._has_answer, self._may_read, self._may_write):
             waiting.set()
@@ -143,7 +143,7 @@ class SpdyStream:
         window.
         """
         is_waited_for = self._carrier.peer_window_bytes is not None and not self._is_ended
-        if self._fault is None and (not self._is_finished or is_waited_for):
+        if self._error is None and (not self._is_finished or is_waited_for):
             self._carrier.send(frames.rst_stream(self.id, status))
         self._chunks.clear()
         unread_bytes, self.unread_bytes = self.unread_bytes, 0
@@ -152,8 +152,8 @@ class SpdyStream:
 
     def _allowance(self) -> int:
         """Returns how many bytes can be sent now. Raises StreamReset."""
-        if self._fault is not None:
-            raise StreamReset(self._fault)
+        if self._error is not None:
+            raise StreamReset(self._error)
         assert not self._is_finished, "written to after finish()"
         window_bytes = self._carrier.peer_window_bytes
         if window_bytes is None:

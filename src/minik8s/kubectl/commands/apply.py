@@ -50,10 +50,10 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             "all resources selected for prune without explicitly passing --all. To prune all resources, pass"
             " the --all flag. If you did not mean to prune all resources, specify a label selector"
         )
-    faults, report, applied = ErrorCollector(), ObjectPrinter(flags), set()
+    errors, report, applied = ErrorCollector(), ObjectPrinter(flags), set()
     items = []
-    for item in from_files(kubectl, flags, faults):
-        with faults.of_one():
+    for item in from_files(kubectl, flags, errors):
+        with errors.of_one():
             applied.add((item.label, item.namespace))
             outcome = _apply_on_server(kubectl, item, flags) if flags.server_side else _apply(kubectl, item, flags)
             items.append(item)
@@ -61,9 +61,9 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                 report.tell(item, outcome)
     if report.is_joined:
         report.join(items)
-    if not applied and not faults.found:
+    if not applied and not errors.found:
         raise CommandError("no objects passed to apply")
-    faults.raise_collected()
+    errors.raise_collected()
     if flags.prune:
         _prune(kubectl, flags, report, applied)
 

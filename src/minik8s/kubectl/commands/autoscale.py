@@ -18,9 +18,9 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         raise CommandError(
             f"--max=MAXPODS must be larger or equal to --min=MINPODS, max: {flags.max}, min: {flags.min}"
         )
-    faults = ErrorCollector()
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors = ErrorCollector()
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             target = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, "name": item.name}
             spec: dict[str, Any] = {"maxReplicas": flags.max, "scaleTargetRef": target}
             if flags.min > 0:
@@ -36,7 +36,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                 "status": {"currentMetrics": None, "desiredReplicas": 0},
             }
             make(kubectl, document, flags, "autoscaled")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 COMMAND = CommandSpec(

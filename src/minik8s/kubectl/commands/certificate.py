@@ -12,10 +12,10 @@ from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, live
 
 def _decide(kind: str, decision: str) -> Callable[[CommandContext, Arguments, Flags], None]:
     def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        faults, report = ErrorCollector(), ObjectPrinter(flags)
+        errors, report = ErrorCollector(), ObjectPrinter(flags)
         targets = words if not words or "/" in words[0] else ["certificatesigningrequests", *words]
-        for item in live(kubectl, targets, flags, faults):
-            with faults.of_one():
+        for item in live(kubectl, targets, flags, errors):
+            with errors.of_one():
                 status = item.document.setdefault("status", {})
                 conditions = status.setdefault("conditions", [])
                 if not any(each["type"] == kind for each in conditions):
@@ -24,7 +24,7 @@ def _decide(kind: str, decision: str) -> Callable[[CommandContext, Arguments, Fl
                     conditions.append(change | {"lastUpdateTime": timestamp(SystemClock())})
                     item.document = kubectl.rest.call("PUT", item.path("approval"), item.document)
                 report.tell(item, decision)
-        faults.raise_collected()
+        errors.raise_collected()
 
     return run
 

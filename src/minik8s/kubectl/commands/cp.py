@@ -73,7 +73,7 @@ def _upload(remote: _Remote, source: str, target: str) -> int:
     if remote.run("test", "-d", target) == 0:
         place /= path.resolve().name
     reading, writing = os.pipe()
-    faults: list[str] = []
+    errors: list[str] = []
 
     def pack() -> None:
         try:
@@ -82,7 +82,7 @@ def _upload(remote: _Remote, source: str, target: str) -> int:
         except BrokenPipeError:
             pass  # The command in the container has ended and reports the reason.
         except OSError as error:
-            faults.append(f"open {error.filename}: {(error.strerror or '').lower()}")
+            errors.append(f"open {error.filename}: {(error.strerror or '').lower()}")
 
     packing = threading.Thread(target=pack, daemon=True)
     packing.start()
@@ -91,15 +91,15 @@ def _upload(remote: _Remote, source: str, target: str) -> int:
     finally:
         os.close(reading)
         packing.join()
-    if faults:
-        raise CommandError(faults[0])
+    if errors:
+        raise CommandError(errors[0])
     return code
 
 
 def _download(remote: _Remote, source: str, target: str) -> int:
     source_path = PurePosixPath(source)
     reading, writing = os.pipe()
-    faults: list[str] = []
+    errors: list[str] = []
 
     def unpack() -> None:
         with os.fdopen(reading, "rb") as file:
@@ -107,7 +107,7 @@ def _download(remote: _Remote, source: str, target: str) -> int:
                 with tarfile.open(fileobj=file, mode="r|") as archive:
                     extract(archive, source_path.name, Path(target))
             except (tarfile.TarError, OSError) as error:
-                faults.append(str(error))
+                errors.append(str(error))
             while file.read(1 << 16):  # The command in the container must not block on a full pipe.
                 pass
 
@@ -118,8 +118,8 @@ def _download(remote: _Remote, source: str, target: str) -> int:
     finally:
         os.close(writing)
         unpacking.join()
-    if faults and not code:
-        raise CommandError(faults[0])
+    if errors and not code:
+        raise CommandError(errors[0])
     return code
 
 

@@ -19,15 +19,15 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
 
         print(kubectl.rest.text("POST", flags.raw, read_text(flags.filename[0])).decode(errors="replace"), end="")
         return
-    faults, report, count = ErrorCollector(), ObjectPrinter(flags), 0
-    for item in from_files(kubectl, flags, faults):
+    errors, report, count = ErrorCollector(), ObjectPrinter(flags), 0
+    for item in from_files(kubectl, flags, errors):
         count += 1
-        with faults.of_one():
+        with errors.of_one():
             if flags.save_config:
                 item.document = with_last_applied(item.document)
             create(kubectl, item, flags)
             report.tell(item, "created")
-    faults.raise_collected()
+    errors.raise_collected()
     if not count:
         raise CommandError("no objects passed to create")
 

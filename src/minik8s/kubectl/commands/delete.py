@@ -37,13 +37,13 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
         print(_FORCED, file=sys.stderr)
     if not (words or flags.filename):
         raise CommandError(NONE_NAMED)
-    faults, gone = ErrorCollector(), []
+    errors, gone = ErrorCollector(), []
     is_lenient = flags.ignore_not_found or flags.all or bool(flags.selector)
-    items = _items(kubectl, words, flags, faults)
-    if not items and not faults.found:
+    items = _items(kubectl, words, flags, errors)
+    if not items and not errors.found:
         print("No resources found")
     for item in items:
-        with faults.of_one():
+        with errors.of_one():
             try:
                 answer = kubectl.rest.call("DELETE", item.path(), options) if dry_run(flags) != "client" else {}
             except StatusFailure as failure:
@@ -57,14 +57,14 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     if flags.wait and dry_run(flags) == "none":
         deadline = Deadline(flags.timeout)
         for item, uid in gone:
-            with faults.of_one():
+            with errors.of_one():
                 until_gone(kubectl, item, uid, deadline)
-    faults.raise_collected()
+    errors.raise_collected()
 
 
-def _items(kubectl: CommandContext, words: Arguments, flags: Flags, faults: ErrorCollector) -> list[ResourceArgument]:
+def _items(kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector) -> list[ResourceArgument]:
     if flags.filename:
-        return list(from_files(kubectl, flags, faults))
+        return list(from_files(kubectl, flags, errors))
     is_many = flags.all or flags.selector or flags.field_selector
     if flags.all and flags.selector:
         raise CommandError("setting 'all' parameter but found a non empty selector. ")
@@ -75,7 +75,7 @@ def _items(kubectl: CommandContext, words: Arguments, flags: Flags, faults: Erro
         if not name and not is_many:
             raise CommandError("resource(s) were provided, but no name was specified")
         namespace = kubectl.namespace if resource.is_namespaced and not flags.all_namespaces else ""
-        with faults.of_one():
+        with errors.of_one():
             items += (
                 [ResourceArgument(resource, namespace, name)] if name else listed(kubectl, resource, namespace, flags)
             )

@@ -35,12 +35,12 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             'You must specify the type of resource to describe. Use "kubectl api-resources" for a complete list of'
             " supported resources."
         )
-    faults, count = ErrorCollector(), 0
-    for item in _items(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors, count = ErrorCollector(), 0
+    for item in _items(kubectl, words, flags, errors):
+        with errors.of_one():
             print("\n\n" * bool(count) + text(kubectl, item, with_events=flags.show_events), end="")
             count += 1
-    faults.raise_collected()
+    errors.raise_collected()
     if not count:
         place = "" if flags.all_namespaces else f" in {kubectl.namespace} namespace."
         print(f"No resources found{place}", file=sys.stderr)
@@ -70,17 +70,17 @@ def _events(kubectl: CommandContext, item: ResourceArgument) -> list[Document]:
 
 
 def _items(
-    kubectl: CommandContext, words: Arguments, flags: Flags, faults: ErrorCollector
+    kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector
 ) -> Iterator[ResourceArgument]:
     if flags.filename:
-        for item in from_files(kubectl, flags, faults):
-            with faults.of_one():
+        for item in from_files(kubectl, flags, errors):
+            with errors.of_one():
                 item.document = kubectl.rest.get(item.path())
                 yield item
         return
     for resource, name in parse_arguments(kubectl, words):
         namespace = kubectl.namespace if resource.is_namespaced and not flags.all_namespaces else ""
-        with faults.of_one():
+        with errors.of_one():
             if not name:
                 yield from listed(kubectl, resource, namespace, flags)
                 continue

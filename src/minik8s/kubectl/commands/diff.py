@@ -33,10 +33,10 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> int:
 def _compare(kubectl: CommandContext, flags: Flags) -> int:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
-    faults = ErrorCollector()
+    errors = ErrorCollector()
     with tempfile.TemporaryDirectory(prefix="LIVE-") as live, tempfile.TemporaryDirectory(prefix="MERGED-") as merged:
-        for item in from_files(kubectl, flags, faults):
-            with faults.of_one():
+        for item in from_files(kubectl, flags, errors):
+            with errors.of_one():
                 name = (
                     f"{item.resource.api_version.replace('/', '.')}.{item.resource.kind}.{item.namespace}.{item.name}"
                 )
@@ -44,7 +44,7 @@ def _compare(kubectl: CommandContext, flags: Flags) -> int:
                     if document is not None:
                         shown = document if flags.show_managed_fields else without_managed_fields(document)
                         (Path(directory) / name).write_text(dump_yaml(shown))
-        faults.raise_collected()
+        errors.raise_collected()
         line = shlex.split(os.environ.get("KUBECTL_EXTERNAL_DIFF") or "diff -u -N")
         try:
             code = subprocess.run([*line, live, merged]).returncode

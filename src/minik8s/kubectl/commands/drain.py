@@ -20,11 +20,11 @@ _IGNORED = f"ignoring {_OF_DAEMONSETS}"
 
 
 def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults, nodes = ErrorCollector(), []
-    for item in named(kubectl, words, flags, faults):
+    errors, nodes = ErrorCollector(), []
+    for item in named(kubectl, words, flags, errors):
         set_unschedulable(kubectl, item, flags, True)
         nodes.append(item)
-    faults.raise_collected()
+    errors.raise_collected()
     deadline, failed = Deadline(flags.timeout), []
     for item in nodes:
         try:

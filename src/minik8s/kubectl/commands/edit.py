@@ -15,12 +15,12 @@ Document = dict[str, Any]
 
 
 def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in list(live(kubectl, words, flags, faults)):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in list(live(kubectl, words, flags, errors)):
+        with errors.of_one():
             if _edit(kubectl, item, flags):
                 report.tell(item, "edited")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _edit(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> bool:

@@ -15,12 +15,12 @@ _EXPOSABLE = ("Pod", "Service", "Deployment", "ReplicaSet", "ReplicationControll
 
 
 def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults = ErrorCollector()
+    errors = ErrorCollector()
     # Here --selector is the selector of the new Service.
-    for item in live(kubectl, words, flags.replaced(selector=""), faults):
-        with faults.of_one():
+    for item in live(kubectl, words, flags.replaced(selector=""), errors):
+        with errors.of_one():
             make(kubectl, _service(item, flags), flags, "exposed")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _service(item: ResourceArgument, flags: Flags) -> Document:

@@ -30,23 +30,23 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     if flags.raw:
         print(kubectl.rest.text("GET", flags.raw).decode(errors="replace"), end="")
         return
-    faults = ErrorCollector()
-    selected = _targets(kubectl, words, flags, faults)
+    errors = ErrorCollector()
+    selected = _targets(kubectl, words, flags, errors)
     write = printers.printer(flags)
     if write and flags.show_labels:
         raise CommandError(f"--show-labels option cannot be used with {flags.output.partition('=')[0]} printer")
     if flags.watch or flags.watch_only:
         _watch(kubectl, selected, flags, write)
     elif write is None:
-        _print_tables(kubectl, selected, flags, faults)
+        _print_tables(kubectl, selected, flags, errors)
     else:
-        _print_documents(kubectl, selected, flags, write, faults)
-    faults.raise_collected()
+        _print_documents(kubectl, selected, flags, write, errors)
+    errors.raise_collected()
 
 
-def _targets(kubectl: CommandContext, words: Arguments, flags: Flags, faults: ErrorCollector) -> list[Target]:
+def _targets(kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector) -> list[Target]:
     if flags.filename:
-        return [(item.resource, item.namespace, item.name) for item in from_files(kubectl, flags, faults)]
+        return [(item.resource, item.namespace, item.name) for item in from_files(kubectl, flags, errors)]
     if not words:
         raise ErrorWithoutPrefix(
             'You must specify the type of resource to get. Use "kubectl api-resources" for a complete list of supported'
@@ -86,11 +86,11 @@ def _answers(kubectl: CommandContext, target: Target, flags: Flags, accept: str,
         raise about_selectors(resource, query, failure) from failure
 
 
-def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, faults: ErrorCollector) -> None:
+def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, errors: ErrorCollector) -> None:
     groups: list[tuple[DiscoveredResource, Document]] = []
     query = {"includeObject": "Object"} if flags.sort_by else {}
     for each in targets:
-        for table in _each(kubectl, each, flags, faults, TABLE, **query):
+        for table in _each(kubectl, each, flags, errors, TABLE, **query):
             if groups and groups[-1][0] == each[0]:
                 groups[-1][1]["rows"] += table.get("rows") or []
             else:
@@ -105,19 +105,19 @@ def _print_tables(kubectl: CommandContext, targets: list[Target], flags: Flags, 
         if text := TableWriter(flags, with_namespace=with_namespace, kind=kind).text(table):
             print("\n" * bool(shown and not flags.no_headers) + text, end="")
             shown += 1
-    if not shown and not faults.found and not flags.ignore_not_found:
+    if not shown and not errors.found and not flags.ignore_not_found:
         is_one_namespace = not flags.all_namespaces and all(resource.is_namespaced for resource, _, _ in targets)
         place = f" in {kubectl.namespace} namespace." if is_one_namespace else ""
         print(f"No resources found{place}", file=sys.stderr)
 
 
 def _print_documents(
-    kubectl: CommandContext, targets: list[Target], flags: Flags, write: printers.Printer, faults: ErrorCollector
+    kubectl: CommandContext, targets: list[Target], flags: Flags, write: printers.Printer, errors: ErrorCollector
 ) -> None:
     items: list[Document] = []
     for each in targets:
         resource = each[0]
-        for document in _each(kubectl, each, flags, faults, JSON):
+        for document in _each(kubectl, each, flags, errors, JSON):
             if "items" in document and not each[2]:
                 own = {"apiVersion": resource.api_version, "kind": resource.kind}
                 items += [own | item for item in document["items"] or []]
@@ -128,14 +128,14 @@ def _print_documents(
     is_single = len(targets) == 1 and bool(targets[0][2])
     if is_single and items:
         print(write(items[0]), end="")
-    elif not is_single and (items or not faults.found):
+    elif not is_single and (items or not errors.found):
         print(write({"apiVersion": "v1", "items": items, "kind": "List", "metadata": {"resourceVersion": ""}}), end="")
 
 
 def _each(
-    kubectl: CommandContext, target: Target, flags: Flags, faults: ErrorCollector, accept: str, **query: Any
+    kubectl: CommandContext, target: Target, flags: Flags, errors: ErrorCollector, accept: str, **query: Any
 ) -> Iterator[Document]:
-    with faults.of_one():
+    with errors.of_one():
         try:
             yield from _answers(kubectl, target, flags, accept, **query)
         except StatusFailure as failure:

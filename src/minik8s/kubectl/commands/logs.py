@@ -35,15 +35,15 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is"
             f" {flags.max_log_requests}, use --max-log-requests to increase the limit"
         )
-    faults = ErrorCollector()
+    errors = ErrorCollector()
     if flags.follow and len(sources) > 1:
-        _follow_all(kubectl, sources, flags, faults)
+        _follow_all(kubectl, sources, flags, errors)
     else:
         for pod, container in sources:
-            with faults.of_one():
+            with errors.of_one():
                 _copy(kubectl, pod, container, flags, threading.Lock())
     if not flags.ignore_errors:
-        faults.raise_collected()
+        errors.raise_collected()
 
 
 def _pods(kubectl: CommandContext, words: Arguments, flags: Flags) -> list[Document]:
@@ -78,7 +78,7 @@ def _containers(pod: Document, flags: Flags) -> Iterator[str]:
 
 
 def _follow_all(
-    kubectl: CommandContext, sources: list[tuple[Document, str]], flags: Flags, faults: ErrorCollector
+    kubectl: CommandContext, sources: list[tuple[Document, str]], flags: Flags, errors: ErrorCollector
 ) -> None:
     """Follows each log in a thread, and prints complete lines.
 
@@ -88,7 +88,7 @@ def _follow_all(
 
     def follow(pod: Document, container: str) -> None:
         try:
-            with faults.of_one():
+            with errors.of_one():
                 _copy(kubectl, pod, container, flags, lock)
         except (CommandError, OSError) as error:  # The server does not respond, or the output is closed.
             ends.append(error)

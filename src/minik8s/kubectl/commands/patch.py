@@ -19,14 +19,14 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     if flags.type.lower() not in _TYPES:
         raise CommandError(f"--type must be one of [json merge strategic], not {flags.type!r}".replace("'", '"'))
     change = _change(flags)
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             before = item.document["metadata"].get("resourceVersion")
             patch(kubectl, item, change, flags, _TYPES[flags.type.lower()], flags.subresource)
             is_same = item.document["metadata"].get("resourceVersion") == before and flags.dry_run == "none"
             report.tell(item, "patched (no change)" if is_same else "patched")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _change(flags: Flags) -> Any:

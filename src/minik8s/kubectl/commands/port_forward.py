@@ -118,23 +118,23 @@ class PortForwarder:
 
         Returns False and prints an error if a required address is not available.
         """
-        faults, are_all_local = [], True
+        errors, are_all_local = [], True
         for host, is_local in hosts.items():
             try:
                 server = await asyncio.start_server(partial(self._carry, remote), host, local)
             except OSError as error:
                 place = f"[{host}]" if ":" in host else host
                 why = os.strerror(error.errno).lower() if error.errno else str(error)
-                faults.append(f"unable to create listener: Error listen {place}:{local}: {why}")
+                errors.append(f"unable to create listener: Error listen {place}:{local}: {why}")
                 are_all_local &= is_local
                 continue
             stack.callback(server.close)
             # The free port that was chosen for the first address is used for the others as well.
             local = server.sockets[0].getsockname()[1]
             print(f"Forwarding from {f'[{host}]' if ':' in host else host}:{local} -> {remote}", flush=True)
-        if not faults or (are_all_local and len(faults) < sum(hosts.values())):
+        if not errors or (are_all_local and len(errors) < sum(hosts.values())):
             return True
-        why = f"Listeners failed to create with the following errors: [{' '.join(faults)}]"
+        why = f"Listeners failed to create with the following errors: [{' '.join(errors)}]"
         print(f"Unable to listen on port {local}: {why}", file=sys.stderr)
         return False
 

@@ -13,9 +13,9 @@ from minik8s.kubectl.waiting import Deadline, until_gone
 def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in from_files(kubectl, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in from_files(kubectl, flags, errors):
+        with errors.of_one():
             if flags.save_config:
                 item.document = with_last_applied(item.document)
             if flags.force:
@@ -24,7 +24,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             elif dry_run(flags) != "client":
                 replace(kubectl, item, flags)
             report.tell(item, "replaced")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def replace(kubectl: CommandContext, item: ResourceArgument, flags: Flags) -> None:

@@ -27,15 +27,15 @@ _HASH = "pod-template-hash"
 
 
 def _status(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults, deadline = ErrorCollector(), Deadline(flags.timeout)
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors, deadline = ErrorCollector(), Deadline(flags.timeout)
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             _check(item, "status viewer")
             try:
                 _follow(kubectl, item, flags, deadline)
             except WaitTimeout as failure:
                 raise CommandError("timed out waiting for the condition") from failure
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _follow(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadline: Deadline) -> None:
@@ -56,9 +56,9 @@ def _follow(kubectl: CommandContext, item: ResourceArgument, flags: Flags, deadl
 
 
 def _history(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults = ErrorCollector()
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors = ErrorCollector()
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             revisions = _revisions(kubectl, item)
             if flags.revision:
                 if flags.revision not in revisions:
@@ -74,7 +74,7 @@ def _history(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             for number in sorted(revisions):
                 lines.append(f"{number}\t{_cause(revisions[number]) or '<none>'}")
             print(align("\n".join([*lines, ""]), width_min=0, padding=2))
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _template_text(revision: Document) -> str:
@@ -106,9 +106,9 @@ def _template(revision: Document) -> Document:
 
 
 def _undo(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             revisions = _revisions(kubectl, item)
             if (item.document.get("spec") or {}).get("paused"):
                 raise CommandError(
@@ -121,7 +121,7 @@ def _undo(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             if number not in revisions:
                 raise CommandError(f"unable to find specified revision {number} in history")
             report.tell(item, _return(kubectl, item, revisions[number], number, flags))
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _return(kubectl: CommandContext, item: ResourceArgument, revision: Document, number: int, flags: Flags) -> str:
@@ -161,12 +161,12 @@ def _edit(
     outcome: str, change: Callable[[ResourceArgument], Document]
 ) -> Callable[[CommandContext, Arguments, Flags], None]:
     def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
-        faults, report = ErrorCollector(), ObjectPrinter(flags)
-        for item in live(kubectl, words, flags, faults):
-            with faults.of_one():
+        errors, report = ErrorCollector(), ObjectPrinter(flags)
+        for item in live(kubectl, words, flags, errors):
+            with errors.of_one():
                 patch(kubectl, item, change(item), flags, MERGE_PATCH)
                 report.tell(item, outcome)
-        faults.raise_collected()
+        errors.raise_collected()
 
     return run
 

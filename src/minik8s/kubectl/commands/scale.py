@@ -17,9 +17,9 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             if "replicas" in flags.given
             else 'required flag(s) "replicas" not set'
         )
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, words, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in live(kubectl, words, flags, errors):
+        with errors.of_one():
             current = item.document.get("spec", {}).get("replicas", 0)
             if flags.current_replicas not in (-1, current):
                 raise CommandError(f"Expected replicas to be {flags.current_replicas}, was {current}")
@@ -38,7 +38,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                     lambda state: state is None or (state.get("status") or {}).get("replicas", 0) == replicas,  # noqa: B023
                     Deadline(flags.timeout),
                 )
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 COMMAND = CommandSpec(

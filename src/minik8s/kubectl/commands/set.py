@@ -29,15 +29,15 @@ def _each(
     content_type: str = STRATEGIC_PATCH,
 ) -> None:
     """Patches each object with the result of `change`. Objects without a change are not printed."""
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, targets, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in live(kubectl, targets, flags, errors):
+        with errors.of_one():
             if difference := change(item):
                 patch(kubectl, item, difference, flags, content_type)
                 report.tell(item, outcome)
             elif flags.output:
                 report.tell(item, outcome)
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _image(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
@@ -108,8 +108,8 @@ def _from_object(kubectl: CommandContext, flags: Flags) -> list[Document]:
 
 
 def _list_env(kubectl: CommandContext, targets: list[str], flags: Flags) -> None:
-    faults = ErrorCollector()
-    for item in live(kubectl, targets, flags, faults):
+    errors = ErrorCollector()
+    for item in live(kubectl, targets, flags, errors):
         for container in podspecs.matching(item, flags.containers):
             print(f"# {item.resource.kind} {item.name}, container {container['name']}")
             for each in container.get("env") or []:
@@ -121,7 +121,7 @@ def _list_env(kubectl: CommandContext, targets: list[str], flags: Flags) -> None
                         print(f"# {each['name']} from {kind_name} {reference['name']}, key {reference['key']}")
                 if reference := source.get("fieldRef"):
                     print(f"# {each['name']} from field path {reference['fieldPath']}")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _resources(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:

@@ -21,9 +21,9 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     added, removed = _parsed([word for word in words if _is_taint(word)])
     if not added and not removed:
         raise CommandError("at least one taint update is required")
-    faults, report = ErrorCollector(), ObjectPrinter(flags)
-    for item in live(kubectl, targets, flags, faults):
-        with faults.of_one():
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
+    for item in live(kubectl, targets, flags, errors):
+        with errors.of_one():
             before = item.document["spec"].get("taints") or []
             existing = {(each["key"], each["effect"]) for each in before}
             for key, effect in removed:
@@ -42,7 +42,7 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
             ]
             patch(kubectl, item, {"spec": {"taints": added + kept or None}}, flags)
             report.tell(item, "modified" if taken or (added and removed) else "tainted" if added else "untainted")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _is_taint(word: str) -> bool:

@@ -31,14 +31,14 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
     if not conditions:
         raise CommandError("unrecognized condition: []")
     deadline = Deadline(flags.timeout if flags.timeout else 1e-3)
-    faults, report, count = ErrorCollector(), ObjectPrinter(flags), 0
+    errors, report, count = ErrorCollector(), ObjectPrinter(flags), 0
     if "create" in goals:
         items: Iterable[ResourceArgument] = _created(kubectl, words, flags, deadline)
     else:
-        items = _items(kubectl, words, flags, faults, is_for_delete="delete" in goals)
+        items = _items(kubectl, words, flags, errors, is_for_delete="delete" in goals)
     for item in items:
         count += 1
-        with faults.of_one():
+        with errors.of_one():
             for holds in conditions:
                 try:
                     until(kubectl, item, holds, deadline)
@@ -47,9 +47,9 @@ def run(kubectl: CommandContext, words: Arguments, flags: Flags) -> None:
                         raise CommandError(f"condition not met for {item.resource.plural}/{item.name}") from failure
                     raise CommandError(f"{failure} on {item.resource.plural}/{item.name}") from failure
                 report.tell(item, "condition met")
-    if not count and not faults.found and "delete" not in goals:
+    if not count and not errors.found and "delete" not in goals:
         raise CommandError("no matching resources found")
-    faults.raise_collected()
+    errors.raise_collected()
 
 
 def _created(kubectl: CommandContext, words: Arguments, flags: Flags, deadline: Deadline) -> list[ResourceArgument]:
@@ -58,25 +58,25 @@ def _created(kubectl: CommandContext, words: Arguments, flags: Flags, deadline: 
     Other conditions only apply to existing objects.
     """
     while True:
-        faults = ErrorCollector()
-        items = list(live(kubectl, words, flags, faults))
-        if items and not faults.found:
+        errors = ErrorCollector()
+        items = list(live(kubectl, words, flags, errors))
+        if items and not errors.found:
             return items
-        faults.found = [each for each in faults.found if not _is_missing(each)]
-        faults.raise_collected()
+        errors.found = [each for each in errors.found if not _is_missing(each)]
+        errors.raise_collected()
         if deadline.left_s() <= 0:
             raise WaitTimeout("timed out waiting for the condition")
         deadline.pause(_LOOK_EVERY_S)
 
 
 def _items(
-    kubectl: CommandContext, words: Arguments, flags: Flags, faults: ErrorCollector, *, is_for_delete: bool
+    kubectl: CommandContext, words: Arguments, flags: Flags, errors: ErrorCollector, *, is_for_delete: bool
 ) -> Iterator[ResourceArgument]:
-    seen = ErrorCollector() if is_for_delete else faults
+    seen = ErrorCollector() if is_for_delete else errors
     yield from live(kubectl, words, flags, seen)
     # The object is already deleted.
-    if seen is not faults:
-        faults.found += [each for each in seen.found if not _is_missing(each)]
+    if seen is not errors:
+        errors.found += [each for each in seen.found if not _is_missing(each)]
 
 
 def _is_missing(failure: CommandError) -> bool:

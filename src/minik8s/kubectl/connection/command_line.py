@@ -45,16 +45,16 @@ class Flag:
             case "bool" if text in TRUE | FALSE:
                 return text in TRUE
             case "bool":
-                fault = f'strconv.ParseBool: parsing "{text}": invalid syntax'
+                problem = f'strconv.ParseBool: parsing "{text}": invalid syntax'
             case "int" if re.fullmatch(r"[-+]?\d+", text):
                 return int(text)
             case "int":
-                fault = f'strconv.ParseInt: parsing "{text}": invalid syntax'
+                problem = f'strconv.ParseInt: parsing "{text}": invalid syntax'
             case "duration":
                 try:
                     return duration_s(text)
                 except ValueError as error:
-                    fault = str(error)
+                    problem = str(error)
             case "list":
                 return [*before, *(part for part in text.split(",") if part)]
             case "array":
@@ -62,7 +62,7 @@ class Flag:
             case _:
                 return text
         shown = f"-{self.short}, --{self.name}" if self.short else f"--{self.name}"
-        raise CommandError(f'invalid argument "{text}" for "{shown}" flag: {fault}')
+        raise CommandError(f'invalid argument "{text}" for "{shown}" flag: {problem}')
 
 
 class Flags:

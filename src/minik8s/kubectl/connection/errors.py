@@ -68,11 +68,11 @@ class MultipleErrors(CommandError):
     """The errors of several objects. Each is printed."""
 
     def __init__(self, faults: list[CommandError]) -> None:
-        super().__init__("", max(fault.code for fault in faults))
+        super().__init__("", max(error.code for error in faults))
         self.faults = faults
 
     def message(self) -> str:
-        return "\n".join(fault.message_in_list() for fault in self.faults)
+        return "\n".join(error.message_in_list() for error in self.faults)
 
 
 def quoted(text: str) -> str:

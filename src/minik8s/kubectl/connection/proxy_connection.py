@@ -78,9 +78,9 @@ class ServerRoute:
         name = self.host.encode("idna")
         request = b"\5\1\0" + bytes([_SOCKS_DOMAIN, len(name)]) + name + self.port.to_bytes(2, "big")
         connection.sendall(request)
-        _, fault, _, kind = _exactly(connection, 4)
-        if fault:
-            raise Unreachable(f"Unable to connect to the server: socks connect: the proxy refused with code {fault}")
+        _, error, _, kind = _exactly(connection, 4)
+        if error:
+            raise Unreachable(f"Unable to connect to the server: socks connect: the proxy refused with code {error}")
         length = _exactly(connection, 1)[0] if kind == _SOCKS_DOMAIN else {1: 4, 4: 16}.get(kind, 0)
         _exactly(connection, length + 2)
 

@@ -8,7 +8,7 @@ from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
 Document = dict[str, Any]
 _ACRONYMS = {"API", "URL", "UID", "OSB", "GUID"}
-_TOLD = {f".metadata.{key}" for key in ("managedFields", "name", "namespace", "labels", "annotations")}
+_SHOWN_IN_HEADER = {f".metadata.{key}" for key in ("managedFields", "name", "namespace", "labels", "annotations")}
 
 
 def anything(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:
@@ -19,7 +19,7 @@ def anything(kubectl: CommandContext, page: DescriptionWriter, document: Documen
 def _fields(page: DescriptionWriter, content: Document, place: str, level: int) -> None:
     for key in sorted(content):
         value, path = content[key], f"{place}.{key}"
-        if path in _TOLD:
+        if path in _SHOWN_IN_HEADER:
             continue
         if isinstance(value, dict):
             page.line(f"{title(key)}:", level)

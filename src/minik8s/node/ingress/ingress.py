@@ -142,7 +142,7 @@ class IngressController:
         backends = IngressBackends(self._services.items.values(), self._slices.items.values())
         certificates = self._certificates.update(self._secrets.items)
         self._table = render(served, backends, certificates=certificates)
-        self._reporter.show(served, self._table.faults)
+        self._reporter.show(served, self._table.errors)
         if self._gateways:
             self._gateways.sync(backends, certificates)
 

@@ -69,12 +69,12 @@ class ProxyHttpServer:
         runner = web.AppRunner(app, access_log=None)
         await runner.setup()
         try:
-            is_told = False
+            is_logged = False
             # Another proxy in this network may use the port.
             while (error := await _listen(runner, address)) is not None:
-                if not is_told:
+                if not is_logged:
                     log.warning("cannot listen on the port yet; retrying", address=address, error=error.strerror)
-                is_told = True
+                is_logged = True
                 await sleep(_RETRY_S)
             await asyncio.Event().wait()
         finally:

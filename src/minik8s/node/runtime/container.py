@@ -114,12 +114,12 @@ class Container:
             self._watch(await self._engine.start(self.bundle))
         except (OSError, ProgramStartError, asyncio.CancelledError) as error:
             self._log.close()
-            fault = (
+            problem = (
                 error if isinstance(error, ProgramStartError) else ProgramStartError(str(error) or "context canceled")
             )
-            self._end(Exit(fault.exit_code, self._clock.now_s(), fault.message, reason="StartError"))
+            self._end(Exit(problem.exit_code, self._clock.now_s(), problem.message, reason="StartError"))
             if isinstance(error, OSError):
-                raise fault from error
+                raise problem from error
             raise
         self.record.state = "running"
         self.record.started_at_ns = round(self._clock.now_s() * 1e9)

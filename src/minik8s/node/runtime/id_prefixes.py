@@ -30,8 +30,8 @@ def find(what: str, prefix: str, objects: Mapping[str, T]) -> T | None:
     """
     try:
         return objects.get(complete(prefix, objects))
-    except RuntimeFault as fault:
-        raise failed(f'an error occurred when try to find {what} "{prefix}": {fault.message}') from fault
+    except RuntimeFault as error:
+        raise failed(f'an error occurred when try to find {what} "{prefix}": {error.message}') from error
 
 
 def selected(prefix: str, ids: Iterable[str]) -> str:

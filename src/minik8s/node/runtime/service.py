@@ -151,8 +151,8 @@ class RuntimeService:
             ready=False,
         )
         has_own_network = config.linux.security_context.namespace_options.network != cri.NamespaceMode.NODE
-        if has_own_network and (fault := self._engine.network_fault()):
-            raise not_now(f"the pod network is not ready: {fault}")
+        if has_own_network and (error := self._engine.network_fault()):
+            raise not_now(f"the pod network is not ready: {error}")
         # Save the record first: if this server is killed now, the next one gets the request to remove the sandbox.
         self._state.save_sandbox(record)
         sandbox = Sandbox(record)

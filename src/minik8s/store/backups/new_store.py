@@ -46,14 +46,14 @@ def from_members(
     all are damaged; FileExistsError, OSError.
     """
     states: dict[str, StoppedMemberState] = {}
-    faults = []
+    errors = []
     for name, directory in data.items():
         try:
             states[name] = read_stopped_member(directory, name)
         except (StartError, OSError) as error:  # Another member's disk may be readable.
-            faults.append(str(error))
+            errors.append(str(error))
     if not states:
-        raise StartError("; ".join(faults))
+        raise StartError("; ".join(errors))
     best = max(states, key=lambda name: states[name].position)
     _write(states[best].machine, directories, without)
     return best, states[best].members

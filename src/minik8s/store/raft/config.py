@@ -117,7 +117,7 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     unheard_s: float = 3.0
     """A connection is closed if the peer's kernel has not acknowledged sent data for this long. Otherwise TCP would
     retry at growing intervals, and the members would not be connected for minutes after a long outage."""
-    max_strangers: int = 32
+    max_unidentified: int = 32
     """The limit for connections whose peer has not yet proved its identity. Further ones are closed at once."""
 
     busy_entries_per_s: float = 300.0

@@ -1,9 +1,9 @@
-"""The Raft algorithm of a member: PySyncObj's decisions (roles, terms, votes, commit), with its faults corrected.
+"""The Raft algorithm of a member: PySyncObj's decisions (roles, terms, votes, commit), with its bugs corrected.
 
 The node calls `tick` when a deadline is due or something changed, `step` for a message of a peer, and `append` to
 propose an entry as leader. The core calls `send` to send a message, and `apply` for a committed entry. It does no I/O
 and never waits. Only this module and `peers` use private names of PySyncObj. Each override says what goes wrong without
-it; S1 to S11 are the faults listed in DESIGN.md.
+it; S1 to S11 are the bugs listed in DESIGN.md.
 """
 
 from collections.abc import Callable

@@ -20,7 +20,7 @@ class EventLoopDriver:
 
     def __init__(self, take: Callable[[], None]) -> None:
         self._take = take
-        self._fault: asyncio.Future[None] | None = None
+        self._failure: asyncio.Future[None] | None = None
         self._loop: asyncio.AbstractEventLoop
         """Is stored by `begin`, as `get_running_loop` makes a system call."""
         self._is_due = False
@@ -29,13 +29,13 @@ class EventLoopDriver:
     def begin(self) -> asyncio.Future[None]:
         """Start to schedule work. The returned future raises the first error."""
         self._loop = asyncio.get_running_loop()
-        self._fault = self._loop.create_future()
-        return self._fault
+        self._failure = self._loop.create_future()
+        return self._failure
 
     @property
     def are_taken(self) -> bool:
         """Whether work is scheduled: `begin` was called, and nothing has failed."""
-        return self._fault is not None and not self._fault.done()
+        return self._failure is not None and not self._failure.done()
 
     def soon(self) -> None:
         """Schedule work for the next pass of the event loop."""
@@ -67,15 +67,15 @@ class EventLoopDriver:
 
     def fail(self, error: Exception) -> None:
         """End the member with `error`, unless another error has ended it."""
-        if self._fault is not None and not self._fault.done():
-            self._fault.set_exception(error)
+        if self._failure is not None and not self._failure.done():
+            self._failure.set_exception(error)
 
     def end(self) -> None:
         """Stop scheduling work."""
         if self._timer:
             self._timer.cancel()
-        if self._fault is not None and not self._fault.done():
-            self._fault.cancel()
+        if self._failure is not None and not self._failure.done():
+            self._failure.cancel()
 
     def _on_timer(self) -> None:
         self._timer = None

@@ -128,7 +128,7 @@ class RaftNode:
         try:
             state = await self._disk.open()
             self._open(state)
-            fault = self._turns.begin()
+            error = self._turns.begin()
             log.info("raft started", member=self.name, term=self.term, log=self.last_index, commit=self.commit_index)
             self._proposer.is_open = self._reads.is_open = True
             self.opened.set()
@@ -140,7 +140,7 @@ class RaftNode:
                 group.create_task(self._receiver.run())
                 group.create_task(self._keeper.run(lambda: self.applied_index))
                 self._turns.soon()
-                await fault
+                await error
         finally:
             self._stop()
 

@@ -188,8 +188,8 @@ class Peers(_SyncObj):
     def _say_goodbye(self) -> None:
         """At each heartbeat: forget removed members that know of their removal, or do not respond."""
         for name, leaving in list(self._leaving.items()):
-            is_told = min(self.match_index(name), self.commit_index()) >= leaving.index
-            leaving.heartbeats += is_told
+            knows_of_removal = min(self.match_index(name), self.commit_index()) >= leaving.index
+            leaving.heartbeats += knows_of_removal
             if leaving.heartbeats > 3 or self._clock.monotonic_s() > leaving.until_s or not self.is_leader():
                 del self._leaving[name]
                 self._SyncObj__readonlyNodes.discard(self._node(name))

@@ -47,7 +47,7 @@ class SocketNetwork:
         self._group: asyncio.TaskGroup | None = None
         self._client_context: ssl.SSLContext | None = None
         self._links: dict[str, Link] = {}
-        self._strangers: set[Link] = set()
+        self._unidentified: set[Link] = set()
         self._receiver: Receiver | None = None
 
     async def run(self, receiver: Receiver) -> None:
@@ -67,7 +67,7 @@ class SocketNetwork:
         finally:
             self._group = None
             server.close()
-            for link in [*self._links.values(), *self._strangers]:
+            for link in [*self._links.values(), *self._unidentified]:
                 link.abort()
 
     def set_peers(self, peers: Mapping[str, tuple[str, int]]) -> None:
@@ -132,11 +132,11 @@ class SocketNetwork:
 
     def met(self, link: "Link") -> bool:
         """Register a new connection. Returns False if too many connections have not identified themselves."""
-        self._strangers.add(link)
-        return len(self._strangers) <= self.config.max_strangers
+        self._unidentified.add(link)
+        return len(self._unidentified) <= self.config.max_unidentified
 
     def established(self, link: "Link", peer: str) -> None:
-        self._strangers.discard(link)
+        self._unidentified.discard(link)
         if old := self._links.pop(peer, None):
             # The peer has connected again, so it knows that the old connection is broken.
             old.abort()
@@ -145,7 +145,7 @@ class SocketNetwork:
         self._need_receiver().on_connected(peer)
 
     def ended(self, link: "Link") -> None:
-        self._strangers.discard(link)
+        self._unidentified.discard(link)
         if link.peer and self._links.get(link.peer) is link:
             del self._links[link.peer]
             self._need_receiver().on_disconnected(link.peer)

@@ -53,7 +53,7 @@ VERSION = "3.6.4"
 
 _LEASE_TTL_MAX_S = 9_000_000_000
 _SWEEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
-_FAULTS: dict[type[raft.RaftError], EtcdFault] = {
+_ETCD_ERRORS: dict[type[raft.RaftError], EtcdFault] = {
     raft.NoLeader: NO_LEADER,
     raft.NotStarted: STOPPED,
     raft.TooManyProposals: TOO_MANY_REQUESTS,
@@ -259,7 +259,7 @@ class Service:
             self.pending -= 1
         if isinstance(result, EtcdError):
             # Raise a new exception: several callers may have the same value.
-            raise EtcdError(result.fault)
+            raise EtcdError(result.kind)
         assert isinstance(result, Applied)
         return result
 
@@ -327,4 +327,4 @@ def consensus_errors() -> Iterator[None]:
 
 
 def _etcd_error(error: raft.RaftError) -> EtcdError:
-    return EtcdError(next(fault for kind, fault in _FAULTS.items() if isinstance(error, kind)))
+    return EtcdError(next(problem for kind, problem in _ETCD_ERRORS.items() if isinstance(error, kind)))

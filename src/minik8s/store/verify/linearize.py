@@ -157,7 +157,7 @@ class _Search:
                 taken = step(state, call.request)
                 if taken.state != state and agree(taken.answer, call.answer):
                     yield index, taken
-        is_told = state.revision + 1 in self._writers
+        has_known_writer = state.revision + 1 in self._writers
         seen = self.seen.get(state.revision + 1)
         tried: set[Request] = set()
         for index in candidates:
@@ -168,7 +168,7 @@ class _Search:
                 taken = step(state, call.request)
                 if taken.state == state or not (taken.events or may_be_silent):
                     continue
-                if taken.events and (is_told or (seen and not seen <= changes(taken.events))):
+                if taken.events and (has_known_writer or (seen and not seen <= changes(taken.events))):
                     continue
                 yield index, taken
 

@@ -18,8 +18,8 @@ def check_watch(watch: Watch, replay: Replay) -> list[str]:
     name = f"watch {watch.watcher} on {watch.member} from revision {watch.start_revision or 'now'}"
     check = _Check(watch, replay)
     for number, reply in enumerate(watch.replies):
-        if fault := check.fault(reply):
-            return [f"{name}, message {number}: {fault}"]
+        if error := check.fault(reply):
+            return [f"{name}, message {number}: {error}"]
     return []
 
 

@@ -27,7 +27,7 @@ def good(context=None, pod_context=None, **container):
     return spec
 
 
-def told(level, spec, annotations=None, minor=LATEST):
+def violations_of(level, spec, annotations=None, minor=LATEST):
     return [
         f"{reason} ({detail})" if detail else reason
         for reason, detail in findings(level, minor, annotations or {}, spec)
@@ -74,8 +74,8 @@ def told(level, spec, annotations=None, minor=LATEST):
     ],
 )
 def test_baseline_forbids_host_access(spec, why):
-    assert told("baseline", spec) == [why]
-    assert told("privileged", spec) == []
+    assert violations_of("baseline", spec) == [why]
+    assert violations_of("privileged", spec) == []
 
 
 @pytest.mark.parametrize(
@@ -112,8 +112,8 @@ def test_baseline_forbids_host_access(spec, why):
     ],
 )
 def test_restricted_requires_dropping_privileges(spec, why):
-    assert told("restricted", GOOD) == []
-    assert told("restricted", spec) == [why]
+    assert violations_of("restricted", GOOD) == []
+    assert violations_of("restricted", spec) == [why]
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_restricted_requires_dropping_privileges(spec, why):
     ],
 )
 def test_a_namespace_can_pin_the_standards_of_a_release(level, minor, spec, count):
-    assert len(told(level, spec, minor=minor)) == count
+    assert len(violations_of(level, spec, minor=minor)) == count
 
 
 def test_init_and_ephemeral_containers_count_too():
@@ -139,4 +139,6 @@ def test_init_and_ephemeral_containers_count_too():
         "initContainers": [{"name": "i", "securityContext": {"privileged": True}}],
         "ephemeralContainers": [{"name": "e", "securityContext": {"privileged": True}}],
     }
-    assert told("baseline", spec) == ['privileged (containers "i", "e" must not set securityContext.privileged=true)']
+    assert violations_of("baseline", spec) == [
+        'privileged (containers "i", "e" must not set securityContext.privileged=true)'
+    ]

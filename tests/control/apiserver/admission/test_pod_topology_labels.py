@@ -17,8 +17,8 @@ async def test_pod_gets_zone_and_region_labels_from_its_node_and_binding():
         assert placed["metadata"]["labels"] == {ZONE: "z", REGION: "r"}
         waiting = await made.create("pods", pod("bound"))
         assert "labels" not in waiting["metadata"]
-        told = {"name": "bound", "labels": {"by": "me"}, "annotations": {"a": "b"}}
-        body = msgspec.json.encode({"metadata": told, "target": {"name": "n"}})
+        reported = {"name": "bound", "labels": {"by": "me"}, "annotations": {"a": "b"}}
+        body = msgspec.json.encode({"metadata": reported, "target": {"name": "n"}})
         handler = made.core.api.as_user(ADMIN)
         await handler.call(Request("create", "", "v1", "pods", "default", "bound", "binding", body=body))
         metadata = (await made.get("pods", "bound"))["metadata"]

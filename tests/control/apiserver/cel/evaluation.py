@@ -35,7 +35,7 @@ def holds(source):
 
 def holds_if_stored(source):
     """Whether an expression is true, which only stored rules may contain."""
-    assert "ERROR: <input>:1" in fault(source).message
+    assert "ERROR: <input>:1" in error_message(source).message
     return evaluate(source) is True
 
 
@@ -46,7 +46,7 @@ def failure(source):
     return caught.value.message
 
 
-def fault(source):
+def error_message(source):
     """What is wrong with an expression, found before it runs."""
     with pytest.raises(CelError) as caught:
         cel.compile(source, {"self": DYN})

@@ -1,4 +1,4 @@
-"""A fault is shown where it is."""
+"""An error is shown where it is."""
 
 import pytest
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.cel.evaluation import evaluate, fault, holds
+from tests.control.apiserver.cel.evaluation import error_message, evaluate, holds
 
 TRUE = r"""
 1u + 2u == 3u && 0x1f == 31 && 1e3 == 1000.0 && .5 == 0.5
@@ -41,6 +41,6 @@ def test_expressions_return_the_expected_values(source, value):
     ],
 )
 def test_invalid_expressions_fail_at_compile_time(source, message, position):
-    found = fault(source)
+    found = error_message(source)
     assert message in found.message
     assert found.position == position

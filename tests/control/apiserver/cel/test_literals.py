@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.cel.evaluation import fault
+from tests.control.apiserver.cel.evaluation import error_message
 
 
 @pytest.mark.parametrize(
@@ -19,6 +19,6 @@ from tests.control.apiserver.cel.evaluation import fault
     ],
 )
 def test_invalid_expressions_fail_at_compile_time(source, message, position):
-    found = fault(source)
+    found = error_message(source)
     assert message in found.message
     assert found.position == position

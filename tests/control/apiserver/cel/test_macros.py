@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.cel.evaluation import fault, holds, holds_if_stored
+from tests.control.apiserver.cel.evaluation import error_message, holds, holds_if_stored
 
 TRUE = r"""
 self.items.all(i, i.port > 0) && !self.items.exists(i, i.name == 'c')
@@ -52,6 +52,6 @@ def test_stored_expressions_may_use_functions_that_new_ones_may_not(source):
     ],
 )
 def test_invalid_expressions_fail_at_compile_time(source, message, position):
-    found = fault(source)
+    found = error_message(source)
     assert message in found.message
     assert found.position == position

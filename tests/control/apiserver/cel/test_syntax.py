@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.cel.evaluation import evaluate, fault
+from tests.control.apiserver.cel.evaluation import error_message, evaluate
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from tests.control.apiserver.cel.evaluation import evaluate, fault
     ids=lambda part: str(part)[:20],
 )
 def test_invalid_expressions_fail_at_compile_time(source, message, position):
-    found = fault(source)
+    found = error_message(source)
     assert message in found.message
     assert found.position == position
 

@@ -1,4 +1,4 @@
-"""Conversion between versions by a webhook, over real TLS: what it makes is served, what it gets wrong is told."""
+"""Conversion between versions by a webhook, over real TLS: what it makes is served, what it gets wrong is reported."""
 
 import copy
 
@@ -120,7 +120,7 @@ async def test_field_selectors_apply_to_the_requested_version(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("behaviour", "told"),
+    ("behaviour", "expected"),
     [
         (forget, "returned 0 objects, expected 1"),
         (rename, "returned invalid converted object at index 0: must have the same name: other != g"),
@@ -129,7 +129,7 @@ async def test_field_selectors_apply_to_the_requested_version(tmp_path):
     ids=["forget", "rename", "refuse"],
 )
 @scenario
-async def test_invalid_conversion_responses_are_reported(behaviour, told, tmp_path):
+async def test_invalid_conversion_responses_are_reported(behaviour, expected, tmp_path):
     async with local_api() as api, webhook_server(tmp_path) as server:
         server.handlers["/convert"] = convert
         handler = api.as_user(ADMIN)
@@ -139,7 +139,7 @@ async def test_invalid_conversion_responses_are_reported(behaviour, told, tmp_pa
         with pytest.raises(StatusError) as failure:
             await call(handler, "get", OLD, **PLACE)
         assert failure.value.code == 500
-        assert failure.value.message == f"conversion webhook for example.com/v1, Kind=Gadget {told}"
+        assert failure.value.message == f"conversion webhook for example.com/v1, Kind=Gadget {expected}"
         assert (await call(handler, "get", GADGETS, **PLACE))["spec"]["count"] == 2, "its own version needs nobody"
 
 

@@ -47,7 +47,7 @@ async def test_unchanged_invalid_items_of_map_lists_are_ratcheted(keys):
 @scenario
 async def test_embedded_resources_need_api_version_and_kind():
     checks = CustomObjectValidator(tree({"type": "object", "x-kubernetes-embedded-resource": True, OPEN: True}))
-    for inner, told in (
+    for inner, expected in (
         ({"apiVersion": "v1"}, ["spec.kind: Required value"]),
         ({"apiVersion": "a/b/c", "kind": "Pod"}, ["unexpected GroupVersion string: a/b/c"]),
         ({"apiVersion": "v1", "kind": "a b"}, ["may have mixed case, but should otherwise match: a DNS-1035 label"]),
@@ -55,8 +55,8 @@ async def test_embedded_resources_need_api_version_and_kind():
         ({"apiVersion": "a.b/v1", "kind": "Pod"}, []),
     ):
         causes = [f"{cause.field}: {cause.message}" for cause in await checks.causes({"spec": inner}, None)]
-        assert len(causes) == len(told)
-        assert all(words in cause for words, cause in zip(told, causes, strict=True))
+        assert len(causes) == len(expected)
+        assert all(words in cause for words, cause in zip(expected, causes, strict=True))
 
 
 @scenario
@@ -70,7 +70,7 @@ async def test_validation_errors_match_upstream():
     async with local_api() as api:
         handler = api.as_user(ADMIN)
         await define(handler)
-        for spec, told in (
+        for spec, expected in (
             ({"count": 0}, "spec.count: Invalid value: 0: spec.count in body should be greater than or equal to 1"),
             (
                 {"count": "x"},
@@ -83,7 +83,7 @@ async def test_validation_errors_match_upstream():
             ),
         ):
             error = await refused(handler, "create", GADGETS, namespace="default", document=gadget("g", **spec))
-            assert error.message == f'Gadget.example.com "g" is invalid: {told}'
+            assert error.message == f'Gadget.example.com "g" is invalid: {expected}'
         document = gadget("g", count=0, what=1)
         error = await refused(handler, "create", GADGETS, namespace="default", document=document)
         assert error.warnings == ('unknown field "spec.what"',)
@@ -97,7 +97,7 @@ async def test_validation_errors_match_upstream():
 
 
 @pytest.mark.parametrize(
-    ("name", "told"),
+    ("name", "expected"),
     [
         ("mine", ["prefer a domain-qualified finalizer name to avoid accidental conflicts"]),
         (
@@ -108,11 +108,11 @@ async def test_validation_errors_match_upstream():
         ("foregroundDeletion", []),
     ],
 )
-def test_unqualified_finalizers_cause_one_warning(name, told):
+def test_unqualified_finalizers_cause_one_warning(name, expected):
     document = {"metadata": {"finalizers": [name]}}
     found = warnings(document, {"metadata": {}})
-    assert len(found) == len(told)
-    assert all(words in warning for words, warning in zip(told, found, strict=True))
+    assert len(found) == len(expected)
+    assert all(words in warning for words, warning in zip(expected, found, strict=True))
     assert warnings(document, document) == []
 
 

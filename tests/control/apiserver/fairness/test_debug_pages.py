@@ -25,7 +25,11 @@ def test_debug_pages_list_levels_queues_and_requests():
     assert sorted(row[2:] for row in queues) == [["1", "2"]] * 4 + [["2", "4"]] * 2
     requests = page(world, "dump_requests", is_detailed=True)
     assert len(requests) == 9 and len({len(row) for row in requests}) == 1
-    told = dict(zip(*requests[:2], strict=True))
-    assert (told["FlowSchemaName"], told["FlowDistingsher"], told["Verb"]) == ("global-default", "bob", "list")
-    assert told["ArriveTime"] == "1970-01-01T00:01:45.000000Z"
+    reported = dict(zip(*requests[:2], strict=True))
+    assert (reported["FlowSchemaName"], reported["FlowDistingsher"], reported["Verb"]) == (
+        "global-default",
+        "bob",
+        "list",
+    )
+    assert reported["ArriveTime"] == "1970-01-01T00:01:45.000000Z"
     assert page(world, "dump_nothing") is None

@@ -99,7 +99,7 @@ async def test_greedy_user_rarely_interleaves_with_another_request():
     assert max(between[1:]) <= 2 * 5, "steps: one request is under way, and another may begin"
 
 
-@pytest.mark.parametrize(("pause_s", "together"), [(0.0, 2), (1.0, 64)], ids=["in company", "alone"])
+@pytest.mark.parametrize(("pause_s", "together"), [(0.0, 2), (1.0, 64)], ids=["with other clients", "alone"])
 @scenario
 async def test_requests_of_one_user_run_together_without_contention(pause_s, together):
     clock = HandClock()
@@ -154,13 +154,13 @@ async def test_requests_beyond_the_seats_get_429_except_for_administrators():
             await stack.enter_async_context(world.serving("create"))
         assert (caught.value.code, caught.value.retry_after_s) == (429, 1)
         await stack.enter_async_context(world.serving(user=ADMIN))
-    told = generate_latest(world.registry).decode()
+    metrics = generate_latest(world.registry).decode()
     place = 'flow_schema="catch-all",priority_level="catch-all"'
-    assert 'apiserver_request_terminations_total{code="429"' in told
-    assert f'rejected_requests_total{{{place},reason="concurrency-limit"}} 1.0' in told
-    assert f"dispatched_requests_total{{{place}}} 2.0" in told
-    assert f'request_wait_duration_seconds_count{{execute="true",{place}}} 2.0' in told
-    assert 'apiserver_flowcontrol_nominal_limit_seats{priority_level="catch-all"} 2.0' in told
+    assert 'apiserver_request_terminations_total{code="429"' in metrics
+    assert f'rejected_requests_total{{{place},reason="concurrency-limit"}} 1.0' in metrics
+    assert f"dispatched_requests_total{{{place}}} 2.0" in metrics
+    assert f'request_wait_duration_seconds_count{{execute="true",{place}}} 2.0' in metrics
+    assert 'apiserver_flowcontrol_nominal_limit_seats{priority_level="catch-all"} 2.0' in metrics
 
 
 @scenario

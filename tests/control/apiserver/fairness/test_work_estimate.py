@@ -37,6 +37,6 @@ def test_large_lists_take_more_seats(request_, seats):
 
 def test_retry_after_grows_with_repeated_rejections():
     patience = RetryAfter()
-    told = [patience.refuse(second) for second in range(12) for _ in range(40)]
-    assert sorted(set(told)) == [1, 2, 4, 8]
+    delays_s = [patience.refuse(second) for second in range(12) for _ in range(40)]
+    assert sorted(set(delays_s)) == [1, 2, 4, 8]
     assert [patience.refuse(100 + 40 * number) for number in range(9)] == [7, 6, 5, 4, 3, 2, 1, 1, 1]

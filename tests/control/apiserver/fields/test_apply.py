@@ -94,8 +94,8 @@ async def test_server_side_apply_takes_over_client_side_applied_fields(api):
     await api.create("deployments", deployment(annotations={LAST_APPLIED: applied}), "kubectl-client-side-apply")
     after = await api.apply("deployments", deployment(image="nginx:2"), "kubectl")
     assert after["spec"]["template"]["spec"]["containers"][0]["image"] == "nginx:2"
-    told = json.loads(after["metadata"]["annotations"][LAST_APPLIED])
-    assert told["spec"]["template"]["spec"]["containers"][0]["image"] == "nginx:2"
+    last_applied = json.loads(after["metadata"]["annotations"][LAST_APPLIED])
+    assert last_applied["spec"]["template"]["spec"]["containers"][0]["image"] == "nginx:2"
     await api.merge("deployments", "web", {"spec": {"replicas": 9}}, "someone")
     error = await refused(api.apply("deployments", deployment(), "kubectl"))
     assert error.message == 'Apply failed with 1 conflict: conflict with "someone" using apps/v1: .spec.replicas'

@@ -96,15 +96,15 @@ def updated(kind, new, old):
     return document
 
 
-def told(causes):
+def format_causes(causes):
     return [f"{cause.field}: {cause.message}" for cause in causes]
 
 
-def faults(kind, document):
+def validation_errors(kind, document):
     """What validation says of a create."""
     document = created(kind, document)
     resource = KINDS[kind]
-    return told(
+    return format_causes(
         [
             *validate_metadata(document["metadata"]),
             *resource.validate(document),
@@ -116,15 +116,15 @@ def faults(kind, document):
 def briefly(found, prefix):
     """What validation says, without examples, long-winded names and what all of it begins with."""
     for rest in (" (e.g. ", ": supported values: "):
-        found = [fault.partition(rest)[0] for fault in found]
-    return [fault.removeprefix(prefix).replace("DuringSchedulingIgnoredDuringExecution", "") for fault in found]
+        found = [error.partition(rest)[0] for error in found]
+    return [error.removeprefix(prefix).replace("DuringSchedulingIgnoredDuringExecution", "") for error in found]
 
 
 def update_faults(kind, new, old):
     """What validation says of an update of what `old` created."""
     old = created(kind, old)
     new = updated(kind, new, old)
-    return told(KINDS[kind].validate(new) + KINDS[kind].validate_update(new, old))
+    return format_causes(KINDS[kind].validate(new) + KINDS[kind].validate_update(new, old))
 
 
 def job(restart="Never", **spec):
@@ -137,7 +137,7 @@ def status_faults(kind, status, document):
     old = created(kind, document)
     new = old | {"status": status}
     KINDS[kind].prepare_status(new, old)
-    return told(KINDS[kind].validate_status(new, old))
+    return format_causes(KINDS[kind].validate_status(new, old))
 
 
 def indexed(**spec):
@@ -155,7 +155,7 @@ def state(kind, **fields):
 def status_update_faults(kind, document, new, old):
     """What is said of the status `new` of a document that had `old`."""
     made = created(kind, document)
-    return told(KINDS[kind].validate_status(made | {"status": new}, made | {"status": old}))
+    return format_causes(KINDS[kind].validate_status(made | {"status": new}, made | {"status": old}))
 
 
 def warnings(kind, document, old=None):
@@ -165,7 +165,7 @@ def warnings(kind, document, old=None):
 
 def places(found):
     """The fields that validation has something to say of."""
-    return [fault.partition(": ")[0] for fault in found]
+    return [error.partition(": ")[0] for error in found]
 
 
 AUTOSCALER = {

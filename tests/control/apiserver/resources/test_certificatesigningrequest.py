@@ -1,6 +1,6 @@
 """CertificateSigningRequests: what is asked for, and of whom."""
 
-from tests.control.apiserver.resources.kinds import NAME, faults
+from tests.control.apiserver.resources.kinds import NAME, validation_errors
 
 USAGES = (
     '"any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment", '
@@ -11,7 +11,7 @@ USAGES = (
 
 
 def test_validation_errors_match_upstream():
-    assert faults(
+    assert validation_errors(
         "CertificateSigningRequest",
         {"metadata": NAME, "spec": {"request": "YQ==", "signerName": "s", "usages": ["all"]}},
     ) == [

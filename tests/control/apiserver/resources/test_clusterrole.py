@@ -2,11 +2,14 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, faults, places
+from tests.control.apiserver.resources.kinds import META, NAME, places, validation_errors
 
 
 def test_validation_errors_match_upstream():
-    assert faults("ClusterRole", {"metadata": NAME, "rules": [{"verbs": ["get"], "nonResourceURLs": ["/x"]}]}) == []
+    assert (
+        validation_errors("ClusterRole", {"metadata": NAME, "rules": [{"verbs": ["get"], "nonResourceURLs": ["/x"]}]})
+        == []
+    )
 
 
 @pytest.mark.parametrize(
@@ -20,4 +23,4 @@ def test_validation_errors_match_upstream():
     ],
 )
 def test_invalid_fields_are_rejected(document, expected):
-    assert places(faults("ClusterRole", document)) == expected
+    assert places(validation_errors("ClusterRole", document)) == expected

@@ -1,10 +1,10 @@
 """ClusterRoleBindings: the role and the subjects they name."""
 
-from tests.control.apiserver.resources.kinds import NAME, faults
+from tests.control.apiserver.resources.kinds import NAME, validation_errors
 
 
 def test_validation_errors_match_upstream():
-    assert faults(
+    assert validation_errors(
         "ClusterRoleBinding",
         {"metadata": NAME, "roleRef": {"kind": "Role", "name": "a/b"}, "subjects": [{"kind": "ServiceAccount"}]},
     ) == [

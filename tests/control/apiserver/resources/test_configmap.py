@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults, update_faults
+from tests.control.apiserver.resources.kinds import NAME, update_faults, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ from tests.control.apiserver.resources.kinds import NAME, faults, update_faults
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("ConfigMap", document) == expected
+    assert validation_errors("ConfigMap", document) == expected
 
 
 @pytest.mark.parametrize(

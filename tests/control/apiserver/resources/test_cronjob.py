@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, job, status_update_faults
+from tests.control.apiserver.resources.kinds import job, status_update_faults, validation_errors
 from tests.control.apiserver.seeds import SEEDS, seed
 
 
@@ -52,7 +52,7 @@ from tests.control.apiserver.seeds import SEEDS, seed
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("CronJob", document) == expected
+    assert validation_errors("CronJob", document) == expected
 
 
 def test_status_validation_errors_match_upstream():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, created, faults, places, updated
+from tests.control.apiserver.resources.kinds import META, created, places, updated, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -16,7 +16,7 @@ from tests.control.apiserver.resources.kinds import META, created, faults, place
     ],
 )
 def test_invalid_fields_are_rejected(document, expected):
-    assert places(faults("CSIDriver", document)) == expected
+    assert places(validation_errors("CSIDriver", document)) == expected
 
 
 def test_generation_counts_changes_of_a_csidriver():

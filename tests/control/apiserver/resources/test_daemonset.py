@@ -2,7 +2,14 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, created, faults, status_update_faults, update_faults, updated
+from tests.control.apiserver.resources.kinds import (
+    META,
+    created,
+    status_update_faults,
+    update_faults,
+    updated,
+    validation_errors,
+)
 from tests.control.apiserver.seeds import SEEDS, seed
 
 
@@ -39,7 +46,7 @@ from tests.control.apiserver.seeds import SEEDS, seed
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("DaemonSet", document) == expected
+    assert validation_errors("DaemonSet", document) == expected
 
 
 def test_errors_for_immutable_fields_match_upstream():

@@ -6,10 +6,10 @@ from tests.control.apiserver.resources.kinds import (
     KINDS,
     created,
     deployment,
-    faults,
     status_update_faults,
     update_faults,
     updated,
+    validation_errors,
 )
 from tests.control.apiserver.seeds import SEEDS, seed
 
@@ -41,7 +41,7 @@ def test_status_update_does_not_change_the_spec():
 
 
 def test_a_workload_that_could_have_no_pods_is_refused():
-    assert faults("Deployment", seed("Deployment", strategy={"type": "Often"})) == [
+    assert validation_errors("Deployment", seed("Deployment", strategy={"type": "Often"})) == [
         'spec.strategy: Unsupported value: {"type":"Often"}: supported values: "Recreate", "RollingUpdate"'
     ]
 
@@ -133,9 +133,9 @@ def rolling(**fields):
     ],
 )
 def test_deployment_validation_errors_match_upstream(document, expected):
-    found = faults("Deployment", document)
+    found = validation_errors("Deployment", document)
     assert len(found) == len(expected)
-    assert all(fault.startswith(start) for fault, start in zip(found, expected, strict=True)), found
+    assert all(error.startswith(start) for error, start in zip(found, expected, strict=True)), found
 
 
 def test_the_selector_never_changes():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, briefly, faults
+from tests.control.apiserver.resources.kinds import META, briefly, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -17,4 +17,4 @@ from tests.control.apiserver.resources.kinds import META, briefly, faults
     ],
 )
 def test_a_class_of_devices_is_validated(spec, expected):
-    assert briefly(faults("DeviceClass", META | {"spec": spec}), "spec.") == expected
+    assert briefly(validation_errors("DeviceClass", META | {"spec": spec}), "spec.") == expected

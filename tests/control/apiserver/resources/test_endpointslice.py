@@ -2,7 +2,16 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import ADDRESS, META, NAME, created, faults, places, update_faults, updated
+from tests.control.apiserver.resources.kinds import (
+    ADDRESS,
+    META,
+    NAME,
+    created,
+    places,
+    update_faults,
+    updated,
+    validation_errors,
+)
 
 
 def endpointslice(*endpoints, ports=(), kind="IPv4"):
@@ -32,7 +41,7 @@ def endpointslice(*endpoints, ports=(), kind="IPv4"):
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("EndpointSlice", document) == expected
+    assert validation_errors("EndpointSlice", document) == expected
 
 
 def test_immutable_fields_cannot_change():
@@ -57,7 +66,7 @@ def endpoint(kind="IPv4", **fields):
     ],
 )
 def test_an_endpoint_is_validated(document, expected):
-    assert places(faults("EndpointSlice", document)) == [f"endpoints[0].{place}" for place in expected]
+    assert places(validation_errors("EndpointSlice", document)) == [f"endpoints[0].{place}" for place in expected]
 
 
 def test_label_change_raises_the_generation():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults
+from tests.control.apiserver.resources.kinds import NAME, validation_errors
 
 QUALIFIED = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character "
@@ -50,4 +50,4 @@ NEWER = {
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("Event", document) == expected
+    assert validation_errors("Event", document) == expected

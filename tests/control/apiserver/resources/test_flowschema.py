@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults, status_update_faults
+from tests.control.apiserver.resources.kinds import NAME, status_update_faults, validation_errors
 from tests.control.apiserver.seeds import SEEDS
 
 
@@ -94,7 +94,7 @@ USER = {"kind": "User", "user": {"name": "u"}}
     ],
 )
 def test_flow_control_fields_are_validated(document, expected):
-    assert faults("FlowSchema", document) == expected
+    assert validation_errors("FlowSchema", document) == expected
 
 
 def test_status_validation_errors_match_upstream():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import created, faults, scaler, status_update_faults
+from tests.control.apiserver.resources.kinds import created, scaler, status_update_faults, validation_errors
 from tests.control.apiserver.seeds import SEEDS, seed
 
 
@@ -45,7 +45,7 @@ from tests.control.apiserver.seeds import SEEDS, seed
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("HorizontalPodAutoscaler", document) == expected
+    assert validation_errors("HorizontalPodAutoscaler", document) == expected
 
 
 def test_autoscaler_without_metrics_defaults_to_cpu():

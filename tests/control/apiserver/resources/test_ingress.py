@@ -2,11 +2,20 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, META, NAME, created, faults, places, status_faults, warnings
+from tests.control.apiserver.resources.kinds import (
+    KINDS,
+    META,
+    NAME,
+    created,
+    places,
+    status_faults,
+    validation_errors,
+    warnings,
+)
 
 
 def test_validation_errors_match_upstream():
-    assert faults(
+    assert validation_errors(
         "Ingress",
         {"metadata": NAME, "spec": {"rules": [{"http": {"paths": [{"path": "a", "pathType": "Exact"}, {}]}}]}},
     ) == [
@@ -39,12 +48,14 @@ def to_service(name="s", **port):
     ],
 )
 def test_path_backend_is_validated(document, expected):
-    assert places(faults("Ingress", document)) == [f"spec.rules[0].http.paths[0].backend.{place}" for place in expected]
+    assert places(validation_errors("Ingress", document)) == [
+        f"spec.rules[0].http.paths[0].backend.{place}" for place in expected
+    ]
 
 
 @pytest.mark.parametrize(("host", "is_right"), [("*.a", True), ("*", False), ("a.*", False), ("1.2.3.4", False)])
 def test_rule_host_is_validated(host, is_right):
-    assert (faults("Ingress", ingress(host)) == []) is is_right
+    assert (validation_errors("Ingress", ingress(host)) == []) is is_right
 
 
 def test_new_ingress_cannot_have_conflicting_class_field_and_annotation():

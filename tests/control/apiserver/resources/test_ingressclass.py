@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, faults, places
+from tests.control.apiserver.resources.kinds import META, places, validation_errors
 from tests.control.apiserver.seeds import seed
 
 
 def test_validation_errors_match_upstream():
-    assert faults("IngressClass", seed("IngressClass", controller="c", parameters=None)) == [
+    assert validation_errors("IngressClass", seed("IngressClass", controller="c", parameters=None)) == [
         'spec.controller: Invalid value: "c": must be a domain-prefixed path (such as "acme.io/foo")'
     ]
 
@@ -24,4 +24,4 @@ def test_validation_errors_match_upstream():
 def test_parameters_reference_is_validated(fields, expected):
     parameters = {"kind": "K", "name": "n"} | fields
     document = META | {"spec": {"controller": "a.b/c", "parameters": parameters}}
-    assert places(faults("IngressClass", document)) == [f"spec.parameters.{part}" for part in expected]
+    assert places(validation_errors("IngressClass", document)) == [f"spec.parameters.{part}" for part in expected]

@@ -7,11 +7,11 @@ from tests.control.apiserver.resources.kinds import (
     META,
     conditions,
     created,
-    faults,
     indexed,
     job,
     update_faults,
     updated,
+    validation_errors,
 )
 
 
@@ -93,7 +93,7 @@ def named(document, name):
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("Job", document) == expected
+    assert validation_errors("Job", document) == expected
 
 
 @pytest.mark.parametrize(
@@ -157,12 +157,12 @@ def elsewhere(**spec):
             running(completionMode="Indexed", completions=2, parallelism=2),
             ["spec.completions"],
         ),
-        # What is wrong in itself is told twice, as upstream.
+        # What is wrong in itself is reported twice, as upstream.
         (running(ttlSecondsAfterFinished=-1), running(), ["spec.ttlSecondsAfterFinished"] * 2),
     ],
 )
 def test_pod_template_of_a_running_job_is_immutable(new, old, expected):
-    assert [fault.partition(":")[0] for fault in update_faults("Job", new, old)] == expected
+    assert [error.partition(":")[0] for error in update_faults("Job", new, old)] == expected
 
 
 def larger(**spec):

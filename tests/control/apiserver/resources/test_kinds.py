@@ -8,7 +8,7 @@ from minik8s.api import kinds
 from minik8s.control.apiserver.resources import ALL, STORED
 from minik8s.control.apiserver.resources.scale import SCALES
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
-from tests.control.apiserver.resources.kinds import KINDS, faults
+from tests.control.apiserver.resources.kinds import KINDS, validation_errors
 from tests.control.apiserver.seeds import META as NAMED
 from tests.control.apiserver.seeds import SEEDS
 
@@ -73,7 +73,7 @@ NAMES = {
 
 @pytest.mark.parametrize("kind", sorted(SEEDS))
 def test_the_seed_of_every_kind_is_valid(kind):
-    assert faults(kind, {**copy.deepcopy(SEEDS[kind]), "metadata": {"name": NAMES.get(kind, "x")}}) == []
+    assert validation_errors(kind, {**copy.deepcopy(SEEDS[kind]), "metadata": {"name": NAMES.get(kind, "x")}}) == []
 
 
 @pytest.mark.parametrize(

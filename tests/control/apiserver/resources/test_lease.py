@@ -2,11 +2,13 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, created, faults
+from tests.control.apiserver.resources.kinds import META, NAME, created, validation_errors
 
 
 def test_validation_errors_match_upstream():
-    assert faults("Lease", {"metadata": NAME, "spec": {"leaseDurationSeconds": 0, "leaseTransitions": -1}}) == [
+    assert validation_errors(
+        "Lease", {"metadata": NAME, "spec": {"leaseDurationSeconds": 0, "leaseTransitions": -1}}
+    ) == [
         "spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0",
         "spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0",
     ]

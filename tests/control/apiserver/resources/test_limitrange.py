@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, NAME, created, faults
+from tests.control.apiserver.resources.kinds import KINDS, NAME, created, validation_errors
 from tests.control.apiserver.seeds import seed
 
 
@@ -65,7 +65,7 @@ def limits(kind, **parts):
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("LimitRange", document) == expected
+    assert validation_errors("LimitRange", document) == expected
 
 
 def test_default_limits_come_from_the_maximum():

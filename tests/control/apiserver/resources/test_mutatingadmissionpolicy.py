@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, RULE, faults
+from tests.control.apiserver.resources.kinds import NAME, RULE, validation_errors
 
 
 def mutating(*mutations, rule=None, **spec):
@@ -51,4 +51,4 @@ REMOVAL = "[JSONPatch{op: 'remove', path: '/a'}]"
     ],
 )
 def test_mutating_policy_fields_are_validated(document, expected):
-    assert faults("MutatingAdmissionPolicy", document) == expected
+    assert validation_errors("MutatingAdmissionPolicy", document) == expected

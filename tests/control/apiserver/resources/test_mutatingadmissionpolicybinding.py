@@ -1,10 +1,10 @@
 """MutatingAdmissionPolicyBindings: no policy changes what is deleted."""
 
-from tests.control.apiserver.resources.kinds import NAME, RULE, faults
+from tests.control.apiserver.resources.kinds import NAME, RULE, validation_errors
 
 
 def test_a_binding_names_its_policy_and_parameters():
-    assert faults(
+    assert validation_errors(
         "MutatingAdmissionPolicyBinding",
         {
             "metadata": NAME,

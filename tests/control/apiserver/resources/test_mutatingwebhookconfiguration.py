@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults, webhook
+from tests.control.apiserver.resources.kinds import NAME, validation_errors, webhook
 from tests.control.apiserver.seeds import WEBHOOK
 
 
@@ -17,4 +17,4 @@ from tests.control.apiserver.seeds import WEBHOOK
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("MutatingWebhookConfiguration", document) == expected
+    assert validation_errors("MutatingWebhookConfiguration", document) == expected

@@ -5,11 +5,11 @@ import pytest
 from tests.control.apiserver.resources.kinds import (
     META,
     created,
-    faults,
     places,
     status_faults,
     status_update_faults,
     updated,
+    validation_errors,
 )
 from tests.control.apiserver.seeds import SEEDS
 
@@ -25,7 +25,7 @@ def test_namespace_gets_its_name_label_and_finalizer():
 def test_a_namespace_terminates_when_it_is_deleted_and_not_before():
     assert places(status_faults("Namespace", {"phase": "Terminating"}, META)) == ["status.Phase"]
     assert status_faults("Namespace", {"conditions": []}, META) == []
-    assert places(faults("Namespace", META | {"spec": {"finalizers": ["a"]}})) == ["spec.finalizers"]
+    assert places(validation_errors("Namespace", META | {"spec": {"finalizers": ["a"]}})) == ["spec.finalizers"]
 
 
 @pytest.mark.parametrize(

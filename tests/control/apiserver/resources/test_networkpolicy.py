@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, created, faults
+from tests.control.apiserver.resources.kinds import META, NAME, created, validation_errors
 from tests.control.apiserver.seeds import seed
 
 
 def test_validation_errors_match_upstream():
-    assert faults(
+    assert validation_errors(
         "NetworkPolicy", seed("NetworkPolicy", ingress=[{"from": [{}, {"ipBlock": {"cidr": "x"}}]}], egress=None)
     ) == [
         "spec.ingress[0].from[0]: Required value: must specify a peer",
@@ -36,4 +36,4 @@ def test_policy_types_default_from_the_rules():
 )
 def test_policy_port_is_validated(port, expected):
     document = META | {"spec": {"podSelector": {}, "ingress": [{"ports": [port]}]}}
-    assert faults("NetworkPolicy", document) == [f"spec.ingress[0].ports[0].{fault}" for fault in expected]
+    assert validation_errors("NetworkPolicy", document) == [f"spec.ingress[0].ports[0].{error}" for error in expected]

@@ -7,11 +7,11 @@ from tests.control.apiserver.resources.kinds import (
     META,
     NAME,
     created,
-    faults,
     places,
     status_faults,
     update_faults,
     updated,
+    validation_errors,
 )
 
 TAINT = {"key": "a", "effect": "NoSchedule"}
@@ -33,7 +33,7 @@ TAINT = {"key": "a", "effect": "NoSchedule"}
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("Node", document) == expected
+    assert validation_errors("Node", document) == expected
 
 
 def test_immutable_fields_cannot_change():
@@ -84,7 +84,7 @@ def test_allocatable_defaults_to_capacity():
     ],
 )
 def test_a_node_is_validated(document, expected):
-    assert places(faults("Node", document)) == expected
+    assert places(validation_errors("Node", document)) == expected
 
 
 def test_a_node_keeps_its_range_and_has_each_address_once():

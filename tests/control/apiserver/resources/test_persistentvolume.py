@@ -6,16 +6,16 @@ from tests.control.apiserver.resources.kinds import (
     KINDS,
     NAME,
     created,
-    faults,
     places,
     update_faults,
+    validation_errors,
     volume,
     warnings,
 )
 
 
 def test_validation_errors_match_upstream():
-    assert faults("PersistentVolume", {"metadata": NAME}) == [
+    assert validation_errors("PersistentVolume", {"metadata": NAME}) == [
         "spec.accessModes: Required value",
         "spec.capacity: Required value",
         'spec.capacity: Unsupported value: null: supported values: "storage"',
@@ -37,7 +37,7 @@ def test_validation_errors_match_upstream():
     ],
 )
 def test_a_volume_is_validated(document, expected):
-    assert places(faults("PersistentVolume", document)) == expected
+    assert places(validation_errors("PersistentVolume", document)) == expected
 
 
 ZONE = {"key": "failure-domain.beta.kubernetes.io/zone", "operator": "In", "values": ["a"]}

@@ -7,18 +7,20 @@ from tests.control.apiserver.resources.kinds import (
     META,
     NAME,
     created,
-    faults,
     places,
     status_faults,
     update_faults,
     updated,
+    validation_errors,
     warnings,
 )
 from tests.control.apiserver.seeds import CLAIM, seed
 
 
 def test_validation_errors_match_upstream():
-    assert faults("PersistentVolumeClaim", seed("PersistentVolumeClaim", accessModes=["Often"], resources={})) == [
+    assert validation_errors(
+        "PersistentVolumeClaim", seed("PersistentVolumeClaim", accessModes=["Often"], resources={})
+    ) == [
         'spec.accessModes: Unsupported value: "Often": supported values: "ReadOnlyMany", "ReadWriteMany", '
         '"ReadWriteOnce", "ReadWriteOncePod"',
         "spec.resources[storage]: Required value",
@@ -96,7 +98,7 @@ def test_update_by_an_older_client_keeps_the_data_source_ref():
     ],
 )
 def test_a_claim_is_validated(spec, expected):
-    assert places(faults("PersistentVolumeClaim", claim(**spec))) == expected
+    assert places(validation_errors("PersistentVolumeClaim", claim(**spec))) == expected
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, container, created, faults, pod, updated
+from tests.control.apiserver.resources.kinds import KINDS, container, created, pod, updated, validation_errors
 
 
 def test_fields_of_disabled_features_are_dropped():
@@ -188,7 +188,7 @@ NOT_NAMED = (
     ],
 )
 def test_pod_validation_errors_match_upstream(document, expected):
-    assert faults("Pod", document) == expected
+    assert validation_errors("Pod", document) == expected
 
 
 @pytest.mark.parametrize(
@@ -219,8 +219,8 @@ def test_pod_validation_errors_match_upstream(document, expected):
     ],
 )
 def test_extended_resources_must_be_integers_equal_to_their_limits(requests, limits, expected):
-    found = faults("Pod", pod(container(resources={"requests": requests, "limits": limits})))
-    assert [fault.removeprefix("spec.containers[0].") for fault in found] == expected
+    found = validation_errors("Pod", pod(container(resources={"requests": requests, "limits": limits})))
+    assert [error.removeprefix("spec.containers[0].") for error in found] == expected
 
 
 def test_an_update_keeps_the_status():

@@ -1,11 +1,13 @@
 """PodDisruptionBudgets: one of two numbers, and the status that follows."""
 
-from tests.control.apiserver.resources.kinds import KINDS, NAME, faults, status_update_faults
+from tests.control.apiserver.resources.kinds import KINDS, NAME, status_update_faults, validation_errors
 from tests.control.apiserver.seeds import SEEDS
 
 
 def test_validation_errors_match_upstream():
-    assert faults("PodDisruptionBudget", {"metadata": NAME, "spec": {"minAvailable": 1, "maxUnavailable": 1}}) == [
+    assert validation_errors(
+        "PodDisruptionBudget", {"metadata": NAME, "spec": {"minAvailable": 1, "maxUnavailable": 1}}
+    ) == [
         'spec: Invalid value: {"minAvailable":1,"maxUnavailable":1}: minAvailable and maxUnavailable cannot be both set'
     ]
 

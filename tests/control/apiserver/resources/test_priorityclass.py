@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, faults, update_faults
+from tests.control.apiserver.resources.kinds import META, NAME, update_faults, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ from tests.control.apiserver.resources.kinds import META, NAME, faults, update_f
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("PriorityClass", document) == expected
+    assert validation_errors("PriorityClass", document) == expected
 
 
 def test_errors_for_immutable_fields_match_upstream():

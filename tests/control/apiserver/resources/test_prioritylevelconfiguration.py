@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults
+from tests.control.apiserver.resources.kinds import NAME, validation_errors
 
 
 def level(**limited):
@@ -52,4 +52,4 @@ def level(**limited):
     ],
 )
 def test_flow_control_fields_are_validated(document, expected):
-    assert faults("PriorityLevelConfiguration", document) == expected
+    assert validation_errors("PriorityLevelConfiguration", document) == expected

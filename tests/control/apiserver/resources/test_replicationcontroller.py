@@ -1,12 +1,12 @@
 """ReplicationControllers: the pods they select."""
 
 from minik8s.control.apiserver.resources.scale import read_scale
-from tests.control.apiserver.resources.kinds import created, faults
+from tests.control.apiserver.resources.kinds import created, validation_errors
 from tests.control.apiserver.seeds import seed
 
 
 def test_validation_errors_match_upstream():
-    assert faults("ReplicationController", seed("ReplicationController", selector={"app": "api"})) == [
+    assert validation_errors("ReplicationController", seed("ReplicationController", selector={"app": "api"})) == [
         'spec.template.metadata.labels: Invalid value: {"app":"web"}: `selector` does not match template `labels`'
     ]
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults
+from tests.control.apiserver.resources.kinds import validation_errors
 from tests.control.apiserver.seeds import seed
 
 
@@ -79,4 +79,4 @@ def selecting(name, operator, *values):
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("ResourceQuota", document) == expected
+    assert validation_errors("ResourceQuota", document) == expected

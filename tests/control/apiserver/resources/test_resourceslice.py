@@ -3,7 +3,7 @@
 import pytest
 
 from tests.control.apiserver.resources.devices import SUBDOMAIN, offer
-from tests.control.apiserver.resources.kinds import briefly, faults
+from tests.control.apiserver.resources.kinds import briefly, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -41,4 +41,4 @@ from tests.control.apiserver.resources.kinds import briefly, faults
     ],
 )
 def test_node_selection_of_a_slice_is_validated(document, expected):
-    assert briefly(faults("ResourceSlice", document), "spec") == expected
+    assert briefly(validation_errors("ResourceSlice", document), "spec") == expected

@@ -3,13 +3,13 @@
 import pytest
 
 from tests.control.apiserver.harness import local_api, scenario
-from tests.control.apiserver.resources.kinds import KINDS, NAME, created, faults
+from tests.control.apiserver.resources.kinds import KINDS, NAME, created, validation_errors
 from tests.control.apiserver.seeds import ROLE
 from tests.control.apiserver.writes.client import Client
 
 
 def test_validation_errors_match_upstream():
-    assert faults(
+    assert validation_errors(
         "Role", {"metadata": NAME, "rules": [{"verbs": [], "nonResourceURLs": ["/x"]}, {"verbs": ["get"]}]}
     ) == [
         "rules[0].verbs: Required value: verbs must contain at least one value",

@@ -1,6 +1,6 @@
 """RoleBindings: a role that never changes, and subjects."""
 
-from tests.control.apiserver.resources.kinds import META, faults, places, update_faults
+from tests.control.apiserver.resources.kinds import META, places, update_faults, validation_errors
 from tests.control.apiserver.seeds import BINDING
 
 
@@ -18,7 +18,7 @@ REFERENCE = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "na
 
 def test_invalid_fields_are_rejected():
     assert places(
-        faults(
+        validation_errors(
             "RoleBinding",
             META
             | {

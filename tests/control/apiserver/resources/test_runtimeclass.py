@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, faults, places, update_faults
+from tests.control.apiserver.resources.kinds import META, NAME, places, update_faults, validation_errors
 
 
 def test_validation_errors_match_upstream():
-    assert faults("RuntimeClass", {"metadata": NAME, "handler": "h/"}) == [
+    assert validation_errors("RuntimeClass", {"metadata": NAME, "handler": "h/"}) == [
         'handler: Invalid value: "h/": a lowercase RFC 1123 label must consist of lower case alphanumeric characters '
         "or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for "
         "validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')"
@@ -31,4 +31,4 @@ def test_errors_for_immutable_fields_match_upstream():
     ],
 )
 def test_invalid_fields_are_rejected(document, expected):
-    assert places(faults("RuntimeClass", document)) == expected
+    assert places(validation_errors("RuntimeClass", document)) == expected

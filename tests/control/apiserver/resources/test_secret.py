@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, META, NAME, created, faults, places, update_faults
+from tests.control.apiserver.resources.kinds import KINDS, META, NAME, created, places, update_faults, validation_errors
 from tests.control.apiserver.seeds import seed
 
 
@@ -19,7 +19,7 @@ from tests.control.apiserver.seeds import seed
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("Secret", document) == expected
+    assert validation_errors("Secret", document) == expected
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def secret(kind, **data):
 def test_a_secret_keeps_its_type():
     old = created("Secret", secret("kubernetes.io/tls", **{"tls.crt": "", "tls.key": ""}))
     assert places(update_faults("Secret", META | {"data": old["data"]}, old)) == ["type"]
-    assert places(faults("Secret", secret("kubernetes.io/ssh-auth", **{"ssh-privatekey": ""}))) == [
+    assert places(validation_errors("Secret", secret("kubernetes.io/ssh-auth", **{"ssh-privatekey": ""}))) == [
         "data[ssh-privatekey]"
     ]
 

@@ -8,10 +8,10 @@ from tests.control.apiserver.resources.kinds import (
     META,
     container,
     created,
-    faults,
     status_update_faults,
     update_faults,
     updated,
+    validation_errors,
 )
 from tests.control.apiserver.seeds import SEEDS, TEMPLATE, seed
 
@@ -52,7 +52,7 @@ from tests.control.apiserver.seeds import SEEDS, TEMPLATE, seed
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("StatefulSet", document) == expected
+    assert validation_errors("StatefulSet", document) == expected
 
 
 @pytest.mark.parametrize(
@@ -77,8 +77,8 @@ def test_errors_for_immutable_fields_match_upstream(new, old, expected):
 def test_volume_claim_templates_count_as_volumes_for_mounts():
     template = copy.deepcopy(TEMPLATE)
     template["spec"]["containers"] = [container(volumeMounts=[{"name": "x", "mountPath": "/v"}])]
-    assert faults("StatefulSet", seed("StatefulSet", template=template)) == []
-    assert faults("StatefulSet", seed("StatefulSet", template=template, volumeClaimTemplates=None)) == [
+    assert validation_errors("StatefulSet", seed("StatefulSet", template=template)) == []
+    assert validation_errors("StatefulSet", seed("StatefulSet", template=template, volumeClaimTemplates=None)) == [
         'spec.template.spec.containers[0].volumeMounts[0].name: Not found: "x"'
     ]
 

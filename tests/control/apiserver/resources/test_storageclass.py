@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import META, NAME, faults, places, update_faults
+from tests.control.apiserver.resources.kinds import META, NAME, places, update_faults, validation_errors
 
 
 def test_validation_errors_match_upstream():
-    assert faults("StorageClass", {"metadata": NAME, "reclaimPolicy": "Recycle", "provisioner": "a"}) == [
+    assert validation_errors("StorageClass", {"metadata": NAME, "reclaimPolicy": "Recycle", "provisioner": "a"}) == [
         'reclaimPolicy: Unsupported value: "Recycle": supported values: "Delete", "Retain"'
     ]
 
@@ -33,4 +33,4 @@ def topology(*expressions):
     ],
 )
 def test_invalid_fields_are_rejected(document, expected):
-    assert places(faults("StorageClass", document)) == expected
+    assert places(validation_errors("StorageClass", document)) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults
+from tests.control.apiserver.resources.kinds import NAME, validation_errors
 
 
 def binding(**spec):
@@ -62,4 +62,4 @@ def binding(**spec):
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("ValidatingAdmissionPolicyBinding", document) == expected
+    assert validation_errors("ValidatingAdmissionPolicyBinding", document) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import NAME, faults, webhook
+from tests.control.apiserver.resources.kinds import NAME, validation_errors, webhook
 
 
 @pytest.mark.parametrize(
@@ -56,4 +56,4 @@ from tests.control.apiserver.resources.kinds import NAME, faults, webhook
     ],
 )
 def test_validation_errors_match_upstream(document, expected):
-    assert faults("ValidatingWebhookConfiguration", document) == expected
+    assert validation_errors("ValidatingWebhookConfiguration", document) == expected

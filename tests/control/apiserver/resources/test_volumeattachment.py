@@ -1,6 +1,6 @@
 """VolumeAttachments: which volume, which node, who attaches it."""
 
-from tests.control.apiserver.resources.kinds import META, NAME, faults, places
+from tests.control.apiserver.resources.kinds import META, NAME, places, validation_errors
 
 SUBDOMAIN = (
     "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and "
@@ -10,7 +10,7 @@ SUBDOMAIN = (
 
 
 def test_validation_errors_match_upstream():
-    assert faults("VolumeAttachment", {"metadata": NAME}) == [
+    assert validation_errors("VolumeAttachment", {"metadata": NAME}) == [
         "spec.attacher: Required value",
         "spec.source: Required value: must specify exactly one of inlineVolumeSpec and persistentVolumeName",
         f'spec.nodeName: Invalid value: "": {SUBDOMAIN}',
@@ -19,7 +19,7 @@ def test_validation_errors_match_upstream():
 
 def test_invalid_fields_are_rejected():
     assert places(
-        faults(
+        validation_errors(
             "VolumeAttachment", META | {"spec": {"attacher": "A_", "nodeName": "N", "source": {"inlineVolumeSpec": {}}}}
         )
     ) == [

@@ -46,15 +46,15 @@ class Connection:
 
     def __init__(self, world, *users):
         self.inside, self.line = Inside(), Line()
-        self.door = DeferredConnection(self.inside, world.gate)
-        self.door.connection_made(self.line)
+        self.deferred = DeferredConnection(self.inside, world.gate)
+        self.deferred.connection_made(self.line)
         for user in users or [BOB]:
-            self.door.asked(user)
-            self.door.answered(is_read=True)
+            self.deferred.asked(user)
+            self.deferred.answered(is_read=True)
 
     def ask(self, data=ASKED):
         self.inside.read = b""
-        self.door.data_received(data)
+        self.deferred.data_received(data)
         return self.inside.read
 
 
@@ -72,19 +72,19 @@ async def test_request_is_parsed_at_its_turn_and_keeps_its_seat():
     world = World(seats=30)
     connection = Connection(world)
     assert connection.ask() == ASKED, "nobody else asks"
-    connection.door.answered(is_read=True)
+    connection.deferred.answered(is_read=True)
     async with busy(world) as others:
         assert connection.ask() == b"" and world.calls.under_way == 1
-        connection.door.data_received(b"its body")
+        connection.deferred.data_received(b"its body")
         await others.aclose()
         await until(lambda: connection.inside.read)
     assert connection.inside.read == ASKED + b"its body"
-    connection.door.data_received(b", and more")
+    connection.deferred.data_received(b", and more")
     assert connection.inside.read.endswith(b"more")
-    ticket = connection.door.asked(BOB)
+    ticket = connection.deferred.asked(BOB)
     async with world.serving(ticket=ticket):
         assert world.gate.dispatcher.running == 1
-    connection.door.answered(is_read=True)
+    connection.deferred.answered(is_read=True)
     assert (world.gate.dispatcher.running, world.calls.under_way) == (0, 0)
 
 
@@ -111,13 +111,13 @@ async def test_pipelined_request_does_not_take_the_turn_of_the_next():
     connection = Connection(world)
     async with busy(world) as others:
         connection.ask()
-        assert connection.door.asked(BOB) is None, "its bytes were read with those of its predecessor"
-        connection.door.answered(is_read=True)
+        assert connection.deferred.asked(BOB) is None, "its bytes were read with those of its predecessor"
+        connection.deferred.answered(is_read=True)
         assert connection.inside.read == b"" and world.calls.under_way == 1
         await others.aclose()
         await until(lambda: connection.inside.read)
-    assert connection.door.asked(BOB)
-    connection.door.answered(is_read=True)
+    assert connection.deferred.asked(BOB)
+    connection.deferred.answered(is_read=True)
     assert world.gate.dispatcher.running == 0
 
 
@@ -129,7 +129,7 @@ async def test_disconnected_client_leaves_the_queue():
         connection.ask()
         ending = asyncio.ensure_future(world.calls.wait_until(lambda: not world.calls.fairness.waiting, 60))
         await asyncio.sleep(0)
-        connection.door.connection_lost(None)
+        connection.deferred.connection_lost(None)
         assert connection.inside.is_lost and world.calls.fairness.waiting == 0
         await asyncio.wait_for(ending, 120)  # A server that stops does not wait for him.
 
@@ -142,7 +142,7 @@ async def test_request_that_waits_too_long_is_parsed_and_rejected():
         connection.ask()
         await until(lambda: connection.inside.read)
         with pytest.raises(StatusError, match="Too many requests") as caught:
-            async with world.serving(ticket=connection.door.asked(BOB)):
+            async with world.serving(ticket=connection.deferred.asked(BOB)):
                 pass
     assert (caught.value.code, caught.value.retry_after_s) == (429, 1)
 
@@ -157,7 +157,7 @@ async def test_requests_beyond_the_queue_limit_are_rejected_at_their_turn():
         await until(lambda: crowd[-1].inside.read)
         assert not any(each.inside.read for each in crowd[:-1])
         with pytest.raises(StatusError, match="Too many requests"):
-            async with world.serving(ticket=crowd[-1].door.asked(BOB)):
+            async with world.serving(ticket=crowd[-1].deferred.asked(BOB)):
                 pass
         other = Connection(world, NODE)
         other.ask(b"GET /api/v1/nodes/n HTTP/1.1\r\n\r\n")
@@ -170,7 +170,7 @@ async def test_large_body_is_not_read_while_the_request_is_queued():
     connection = Connection(world)
     async with busy(world) as others:
         connection.ask()
-        connection.door.data_received(b"x" * 70_000)
+        connection.deferred.data_received(b"x" * 70_000)
         assert connection.line.is_paused
         await others.aclose()
         await until(lambda: connection.inside.read)

@@ -1,4 +1,4 @@
-"""Few values are told."""
+"""Few values are listed."""
 
 from minik8s.control.apiserver.rest.openapi_values import VALUES
 from tests.control.apiserver.rest.published import PATHS, document

@@ -10,7 +10,7 @@ from minik8s.control.apiserver.rules.addresses import (
     strict_address_faults,
     strict_network_faults,
 )
-from tests.control.apiserver.resources.kinds import faults, service
+from tests.control.apiserver.resources.kinds import service, validation_errors
 
 ADDRESS = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 NETWORK = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
@@ -93,13 +93,13 @@ def test_strict_validation_requires_canonical_form():
     ],
 )
 def test_external_access_of_a_service_is_detected(document, expected):
-    assert faults("Service", document) == expected
+    assert validation_errors("Service", document) == expected
 
 
 def test_ip_block_excludes_other_peer_fields_and_is_validated():
     peer = {"podSelector": {}, "ipBlock": {"cidr": "10.0.0.5/24"}}
     policy = {"metadata": {"name": "p"}, "spec": {"podSelector": {}, "ingress": [{"from": [peer]}]}}
-    assert faults("NetworkPolicy", policy) == [
+    assert validation_errors("NetworkPolicy", policy) == [
         'spec.ingress[0].from[0].ipBlock.cidr: Invalid value: "10.0.0.5/24": must not have bits set beyond the prefix '
         "length",
         "spec.ingress[0].from[0]: Forbidden: may not specify both ipBlock and another peer",

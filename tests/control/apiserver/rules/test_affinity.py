@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, briefly, created, faults, pod
+from tests.control.apiserver.resources.kinds import KINDS, briefly, created, pod, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ from tests.control.apiserver.resources.kinds import KINDS, briefly, created, fau
     ],
 )
 def test_invalid_affinity_terms_are_reported(spec, expected):
-    found = faults("Pod", pod(**spec))
+    found = validation_errors("Pod", pod(**spec))
     assert briefly(found, "spec.") == expected
 
 

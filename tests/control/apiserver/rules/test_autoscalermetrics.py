@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.control.apiserver.rules.autoscalermetrics import targets_cell
-from tests.control.apiserver.resources.kinds import faults, scaler
+from tests.control.apiserver.resources.kinds import scaler, validation_errors
 
 
 def metric(kind, field, target, **source):
@@ -94,7 +94,7 @@ HITS = {"metric": {"name": "hits"}}
     ],
 )
 def test_scale_target_and_metrics_are_validated(document, expected):
-    assert faults("HorizontalPodAutoscaler", document) == expected
+    assert validation_errors("HorizontalPodAutoscaler", document) == expected
 
 
 def test_table_marks_average_targets_of_object_and_external_metrics():

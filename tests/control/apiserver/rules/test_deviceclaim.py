@@ -3,7 +3,7 @@
 import pytest
 
 from tests.control.apiserver.resources.devices import KEY, REFERENCE, SUBDOMAIN, asked, claim
-from tests.control.apiserver.resources.kinds import briefly, faults
+from tests.control.apiserver.resources.kinds import briefly, validation_errors
 
 
 def condition(expression):
@@ -57,7 +57,7 @@ def condition(expression):
     ],
 )
 def test_device_requests_are_validated_with_their_field_paths(document, expected):
-    assert briefly(faults("ResourceClaim", document), "spec.devices.requests") == expected
+    assert briefly(validation_errors("ResourceClaim", document), "spec.devices.requests") == expected
 
 
 @pytest.mark.parametrize(
@@ -88,4 +88,4 @@ def test_device_requests_are_validated_with_their_field_paths(document, expected
     ],
 )
 def test_constraints_and_configs_must_name_existing_requests(devices, expected):
-    assert briefly(faults("ResourceClaim", claim(**devices)), "spec.devices.") == expected
+    assert briefly(validation_errors("ResourceClaim", claim(**devices)), "spec.devices.") == expected

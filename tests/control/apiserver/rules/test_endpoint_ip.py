@@ -21,9 +21,9 @@ from minik8s.control.apiserver.rules.endpoint_ip import endpoint_ip_faults, is_l
     ],
 )
 def test_special_addresses_are_refused(address, why):
-    faults = special_ip_faults(address)
-    assert bool(faults) == bool(why)
-    assert all(why in fault for fault in faults)
+    errors = special_ip_faults(address)
+    assert bool(errors) == bool(why)
+    assert all(why in error for error in errors)
 
 
 def test_loopback_addresses_are_rejected_as_endpoints():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, container, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, container, pod, validation_errors
 
 VOLUMES = [{"name": "v", "emptyDir": {}}, {"name": "p", "persistentVolumeClaim": {"claimName": "p"}}]
 
@@ -137,5 +137,5 @@ VOLUMES = [{"name": "v", "emptyDir": {}}, {"name": "p", "persistentVolumeClaim":
     ],
 )
 def test_invalid_environment_variables_are_reported(fields, expected):
-    found = faults("Pod", pod(container(**fields), volumes=VOLUMES))
+    found = validation_errors("Pod", pod(container(**fields), volumes=VOLUMES))
     assert briefly(found, "spec.containers[0].") == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, indexed, job
+from tests.control.apiserver.resources.kinds import indexed, job, validation_errors
 
 
 def failing(*rules, **spec):
@@ -72,4 +72,4 @@ def succeeding(*rules):
     ],
 )
 def test_invalid_failure_and_success_policies_are_rejected(document, expected):
-    assert faults("Job", document) == expected
+    assert validation_errors("Job", document) == expected

@@ -6,7 +6,7 @@ from minik8s.control.apiserver.rules import paths
 
 
 @pytest.mark.parametrize(
-    ("text", "faults"),
+    ("text", "errors"),
     [
         ("a/b", []),
         ("a..b/..c", []),
@@ -16,5 +16,5 @@ from minik8s.control.apiserver.rules import paths
         ("../a", ["must not contain '..'"]),
     ],
 )
-def test_file_paths_must_be_relative_and_stay_inside_the_volume(text, faults):
-    assert [cause.message.partition('": ')[2] for cause in paths.validate_place(text, "p")] == faults
+def test_file_paths_must_be_relative_and_stay_inside_the_volume(text, errors):
+    assert [cause.message.partition('": ')[2] for cause in paths.validate_place(text, "p")] == errors

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, places, volume
+from tests.control.apiserver.resources.kinds import places, validation_errors, volume
 
 
 @pytest.mark.parametrize(
@@ -35,4 +35,6 @@ from tests.control.apiserver.resources.kinds import faults, places, volume
     ids=str,
 )
 def test_persistent_volume_source_is_validated(source, expected):
-    assert places(faults("PersistentVolume", volume(source=source))) == [f"spec{place}" for place in expected]
+    assert places(validation_errors("PersistentVolume", volume(source=source))) == [
+        f"spec{place}" for place in expected
+    ]

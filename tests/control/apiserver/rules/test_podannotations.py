@@ -2,7 +2,15 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import KINDS, briefly, container, created, faults, pod, told
+from tests.control.apiserver.resources.kinds import (
+    KINDS,
+    briefly,
+    container,
+    created,
+    format_causes,
+    pod,
+    validation_errors,
+)
 
 
 @pytest.mark.parametrize(
@@ -53,7 +61,7 @@ from tests.control.apiserver.resources.kinds import KINDS, briefly, container, c
     ],
 )
 def test_invalid_annotation_values_are_reported(annotations, expected):
-    found = faults("Pod", pod(metadata={"name": "p", "annotations": annotations}))
+    found = validation_errors("Pod", pod(metadata={"name": "p", "annotations": annotations}))
     assert briefly(found, "metadata.annotations") == expected
 
 
@@ -80,7 +88,7 @@ def test_profile_annotation_and_field_must_agree():
     annotations = {APPARMOR: "runtime/default", "seccomp.security.alpha.kubernetes.io/pod": "unconfined"}
     profiles = {"appArmorProfile": {"type": "Unconfined"}, "seccompProfile": {"type": "RuntimeDefault"}}
     document = created("Pod", pod(metadata={"name": "p", "annotations": annotations}, securityContext=profiles))
-    assert told(KINDS["Pod"].validate_create(document)) == [
+    assert format_causes(KINDS["Pod"].validate_create(document)) == [
         "spec.securityContext.seccompProfile.type: Forbidden: seccomp type in annotation and field must match",
         "spec.containers[0].securityContext.appArmorProfile.type: Forbidden: apparmor type in annotation and field "
         "must match",
@@ -92,7 +100,7 @@ def test_special_pod_annotations_are_immutable():
         return created("Pod", pod(metadata={"name": "p", "annotations": annotations}, nodeName="n"))
 
     mirror = "kubernetes.io/config.mirror"
-    found = told(KINDS["Pod"].validate_update(annotated(a="b"), annotated(**{mirror: "a"})))
+    found = format_causes(KINDS["Pod"].validate_update(annotated(a="b"), annotated(**{mirror: "a"})))
     assert found == [f"metadata.annotations[{mirror}]: Forbidden: may not remove or update mirror pod annotation"]
-    found = told(KINDS["Pod"].validate_update(annotated(**{APPARMOR: "unconfined"}), annotated()))
+    found = format_causes(KINDS["Pod"].validate_update(annotated(**{APPARMOR: "unconfined"}), annotated()))
     assert found == [f"metadata.annotations[{APPARMOR}]: Forbidden: may not add AppArmor annotations"]

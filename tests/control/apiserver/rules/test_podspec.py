@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, container, created, deployment, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, container, created, deployment, pod, validation_errors
 
 REQUIRED, PREFERRED = (f"{how}DuringSchedulingIgnoredDuringExecution" for how in ("required", "preferred"))
 NODES, PODS = f"spec.affinity.nodeAffinity.{REQUIRED}", f"spec.affinity.podAntiAffinity.{PREFERRED}[0]"
@@ -120,7 +120,7 @@ def requirement(**fields):
     ],
 )
 def test_pod_spec_validation_errors_match_upstream(document, expected):
-    assert faults("Pod", document) == expected
+    assert validation_errors("Pod", document) == expected
 
 
 @pytest.mark.parametrize(
@@ -277,7 +277,7 @@ def test_pod_spec_validation_errors_match_upstream(document, expected):
     ],
 )
 def test_invalid_pod_level_fields_are_reported(spec, expected):
-    found = faults("Pod", pod(**spec))
+    found = validation_errors("Pod", pod(**spec))
     assert briefly(found, "spec.") == expected
 
 
@@ -302,6 +302,6 @@ def test_templates_have_no_ephemeral_containers():
     debugger = {**container(), "name": "debugger"}
     template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container()]}}
     template["spec"]["ephemeralContainers"] = [debugger]
-    assert faults("Deployment", deployment(template=template)) == [
+    assert validation_errors("Deployment", deployment(template=template)) == [
         "spec.template.spec.ephemeralContainers: Forbidden: ephemeral containers not allowed in pod template"
     ]

@@ -8,10 +8,10 @@ from tests.control.apiserver.resources.kinds import (
     conditions,
     container,
     created,
+    format_causes,
     pod,
     state,
     status_update_faults,
-    told,
 )
 
 
@@ -102,7 +102,7 @@ def written(status, before=None, **spec):
     old["status"] |= before or {}
     new = old | {"status": status}
     POD.prepare_status(new, old)
-    return new, briefly(told(POD.validate_status(new, old)), "status.")
+    return new, briefly(format_causes(POD.validate_status(new, old)), "status.")
 
 
 @pytest.mark.parametrize(
@@ -219,4 +219,4 @@ def test_terminated_container_without_restart_cannot_run_again(spec, is_refused)
     old["status"]["containerStatuses"] = [ENDED]
     new = old | {"status": old["status"] | {"containerStatuses": [RUNS]}}
     why = "status.containerStatuses[0].state: Forbidden: may not be transitioned to non-terminated state"
-    assert told(POD.validate_status(new, old)) == ([why] if is_refused else [])
+    assert format_causes(POD.validate_status(new, old)) == ([why] if is_refused else [])

@@ -25,7 +25,7 @@ ONLY = "spec: Forbidden: pod updates may not change fields other than `spec.cont
 )
 def test_most_pod_spec_fields_are_immutable(new, expected):
     found = update_faults("Pod", new | {"status": {"phase": "Failed"}}, pod())
-    assert [fault.partition(",")[0] for fault in found] == expected
+    assert [error.partition(",")[0] for error in found] == expected
 
 
 def test_a_toleration_stays_once_given_but_its_seconds_may_change():
@@ -66,5 +66,5 @@ TERMS = "spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecuti
 def test_where_a_gated_pod_may_run_can_be_narrowed(new, old, expected):
     gates = [{"name": "example.com/a"}]
     found = update_faults("Pod", pod(**new), pod(schedulingGates=gates, **old))
-    assert [fault.partition(":")[0] for fault in found] == expected
+    assert [error.partition(":")[0] for error in found] == expected
     assert update_faults("Pod", pod(**new), pod(**old)) != [], "without a gate nothing may change"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, policy
+from tests.control.apiserver.resources.kinds import policy, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -59,4 +59,4 @@ from tests.control.apiserver.resources.kinds import faults, policy
     ],
 )
 def test_validations_and_match_constraints_are_validated(document, expected):
-    assert faults("ValidatingAdmissionPolicy", document) == expected
+    assert validation_errors("ValidatingAdmissionPolicy", document) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, container, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, container, pod, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -57,5 +57,5 @@ from tests.control.apiserver.resources.kinds import briefly, container, faults, 
     ],
 )
 def test_invalid_probes_and_hooks_are_reported(fields, expected):
-    found = faults("Pod", pod(container(**fields)))
+    found = validation_errors("Pod", pod(container(**fields)))
     assert briefly(found, "spec.containers[0].") == expected

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.control.apiserver.resources.devices import offer
-from tests.control.apiserver.resources.kinds import briefly, faults
+from tests.control.apiserver.resources.kinds import briefly, validation_errors
 
 RANGE = {"min": "1Gi", "max": "4Gi", "step": "1Gi"}
 
@@ -55,4 +55,4 @@ RANGE = {"min": "1Gi", "max": "4Gi", "step": "1Gi"}
 def test_a_request_policy_allows_its_default_and_fits_the_capacity(policy, expected):
     device = {"allowMultipleAllocations": True, "capacity": {"m": {"value": "8Gi", "requestPolicy": policy}}}
     path = "spec.devices[0].capacity[m].requestPolicy"
-    assert briefly(faults("ResourceSlice", offer(device)), path) == expected
+    assert briefly(validation_errors("ResourceSlice", offer(device)), path) == expected

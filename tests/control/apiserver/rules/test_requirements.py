@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, container, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, container, pod, validation_errors
 
 CLAIMS = [{"name": name, "resourceClaimName": name} for name in ("a", "b")]
 
@@ -88,5 +88,5 @@ CLAIMS = [{"name": name, "resourceClaimName": name} for name in ("a", "b")]
     ],
 )
 def test_invalid_resource_requirements_are_reported(fields, expected):
-    found = faults("Pod", pod(container(**fields), resourceClaims=CLAIMS))
+    found = validation_errors("Pod", pod(container(**fields), resourceClaims=CLAIMS))
     assert briefly(found, "spec.containers[0].") == expected

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.control.apiserver.resources.devices import KEY, offer
-from tests.control.apiserver.resources.kinds import briefly, faults
+from tests.control.apiserver.resources.kinds import briefly, validation_errors
 
 LABEL = "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end "
 LABEL += "with an alphanumeric character"
@@ -65,7 +65,7 @@ IDENTIFIER += "characters or '_'"
     ],
 )
 def test_device_attributes_and_capacities_are_validated(device, expected):
-    assert briefly(faults("ResourceSlice", offer(device)), "spec.devices[0]") == expected
+    assert briefly(validation_errors("ResourceSlice", offer(device)), "spec.devices[0]") == expected
 
 
 @pytest.mark.parametrize(
@@ -83,4 +83,4 @@ def test_device_attributes_and_capacities_are_validated(device, expected):
 )
 def test_device_needs_a_node_selection_if_its_slice_has_none(device, expected):
     document = offer(device, nodeName=None, perDeviceNodeSelection=True)
-    assert briefly(faults("ResourceSlice", document), "spec.devices[0]") == expected
+    assert briefly(validation_errors("ResourceSlice", document), "spec.devices[0]") == expected

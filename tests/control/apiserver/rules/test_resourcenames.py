@@ -16,12 +16,12 @@ from minik8s.control.apiserver.rules.resourcenames import validate_amount, valid
     ],
 )
 def test_countable_resources_must_be_integers(name, amount, why):
-    told = [cause.message for cause in validate_amount(name, amount, "here")]
-    assert told == ([f'Invalid value: "{amount}": {why}'] if why else [])
+    messages = [cause.message for cause in validate_amount(name, amount, "here")]
+    assert messages == ([f'Invalid value: "{amount}": {why}'] if why else [])
 
 
 @pytest.mark.parametrize(
-    ("name", "faults"), [("memory", 0), ("hugepages-2Mi", 0), ("example.com/gpu", 0), ("pods", 1), ("nonsense", 2)]
+    ("name", "errors"), [("memory", 0), ("hugepages-2Mi", 0), ("example.com/gpu", 0), ("pods", 1), ("nonsense", 2)]
 )
-def test_container_resource_names_are_validated(name, faults):
-    assert len(validate_container_name(name, "here")) == faults
+def test_container_resource_names_are_validated(name, errors):
+    assert len(validate_container_name(name, "here")) == errors

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, container, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, container, pod, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ from tests.control.apiserver.resources.kinds import briefly, container, faults, 
     ],
 )
 def test_invalid_container_security_context_is_reported(fields, expected):
-    found = faults("Pod", pod(container(**fields)))
+    found = validation_errors("Pod", pod(container(**fields)))
     assert briefly(found, "spec.containers[0].") == expected
 
 
@@ -184,5 +184,5 @@ def test_invalid_container_security_context_is_reported(fields, expected):
     ],
 )
 def test_invalid_pod_security_context_is_reported(spec, expected):
-    found = faults("Pod", pod(**spec))
+    found = validation_errors("Pod", pod(**spec))
     assert briefly(found, "spec.") == expected

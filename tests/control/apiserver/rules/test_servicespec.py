@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.api.syntax.names import dns_subdomain_faults, label_key_faults
-from tests.control.apiserver.resources.kinds import ADDRESS, faults, service
+from tests.control.apiserver.resources.kinds import ADDRESS, service, validation_errors
 
 NETWORK = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 SUBDOMAIN = dns_subdomain_faults("A.b")[0]
@@ -166,4 +166,4 @@ RANGE = "must be between 1 and 65535, inclusive"
     ],
 )
 def test_service_validation_errors_match_upstream(document, expected):
-    assert faults("Service", document) == expected
+    assert validation_errors("Service", document) == expected

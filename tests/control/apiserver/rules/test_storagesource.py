@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, pod, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -146,5 +146,5 @@ from tests.control.apiserver.resources.kinds import briefly, faults, pod
     ],
 )
 def test_missing_volume_source_fields_are_reported(source, expected):
-    found = faults("Pod", pod(volumes=[{"name": "v", **source}]))
+    found = validation_errors("Pod", pod(volumes=[{"name": "v", **source}]))
     assert briefly(found, "spec.volumes[0].") == expected

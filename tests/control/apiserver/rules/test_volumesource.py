@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, created, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, created, pod, validation_errors
 
 GOOD = [
     {"emptyDir": {"medium": "Memory", "sizeLimit": "1Gi"}},
@@ -18,7 +18,7 @@ GOOD = [
 
 @pytest.mark.parametrize("source", GOOD, ids=lambda source: next(iter(source)))
 def test_valid_volume_sources_are_accepted(source):
-    assert faults("Pod", pod(volumes=[{"name": "v", **source}])) == []
+    assert validation_errors("Pod", pod(volumes=[{"name": "v", **source}])) == []
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_valid_volume_sources_are_accepted(source):
     ],
 )
 def test_invalid_volume_sources_are_reported(source, expected):
-    found = faults("Pod", pod(volumes=[{"name": "v", **source}]))
+    found = validation_errors("Pod", pod(volumes=[{"name": "v", **source}]))
     assert briefly(found, "spec.volumes[0].") == expected
 
 

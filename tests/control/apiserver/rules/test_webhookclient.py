@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, webhook
+from tests.control.apiserver.resources.kinds import validation_errors, webhook
 
 
 def at(**client):
@@ -41,4 +41,4 @@ def at(**client):
     ],
 )
 def test_webhook_client_config_is_validated(document, expected):
-    assert faults("ValidatingWebhookConfiguration", document) == expected
+    assert validation_errors("ValidatingWebhookConfiguration", document) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import faults, webhook
+from tests.control.apiserver.resources.kinds import validation_errors, webhook
 
 
 @pytest.mark.parametrize(
@@ -42,4 +42,4 @@ from tests.control.apiserver.resources.kinds import faults, webhook
     ],
 )
 def test_webhook_rules_are_validated(document, expected):
-    assert faults("ValidatingWebhookConfiguration", document) == expected
+    assert validation_errors("ValidatingWebhookConfiguration", document) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.control.apiserver.resources.kinds import briefly, faults, pod
+from tests.control.apiserver.resources.kinds import briefly, pod, validation_errors
 
 
 @pytest.mark.parametrize(
@@ -33,5 +33,5 @@ from tests.control.apiserver.resources.kinds import briefly, faults, pod
     ],
 )
 def test_invalid_windows_options_are_reported(spec, expected):
-    found = faults("Pod", pod(**spec))
+    found = validation_errors("Pod", pod(**spec))
     assert briefly(found, "spec.") == expected

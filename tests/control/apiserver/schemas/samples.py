@@ -26,5 +26,5 @@ def ruled(schema, *rules):
     return schema | {"x-kubernetes-validations": [{"rule": rule} for rule in rules]}
 
 
-def faults_of(schema):
+def errors_of(schema):
     return [f"{cause.field}: {cause.message}" for cause in check_schema(schema, "schema", has_status=False)]

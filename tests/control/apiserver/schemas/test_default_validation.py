@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.control.apiserver.schemas.samples import INTEGER, faults_of, of
+from tests.control.apiserver.schemas.samples import INTEGER, errors_of, of
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "expected"),
     [
         (
             of(INTEGER | {"default": "x"}),
@@ -15,8 +15,8 @@ from tests.control.apiserver.schemas.samples import INTEGER, faults_of, of
         (of({"type": "object", "default": {"b": 1}}), 'default: Invalid value: {"b":1}: must not have unknown fields'),
     ],
 )
-def test_a_default_must_be_valid(schema, told):
-    found = faults_of(schema)
-    assert bool(found) == bool(told), found
-    if told:
-        assert any(told in fault for fault in found), found
+def test_a_default_must_be_valid(schema, expected):
+    found = errors_of(schema)
+    assert bool(found) == bool(expected), found
+    if expected:
+        assert any(expected in error for error in found), found

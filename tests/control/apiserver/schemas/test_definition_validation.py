@@ -22,7 +22,7 @@ def named(**names):
 
 
 @pytest.mark.parametrize(
-    ("document", "told"),
+    ("document", "expected"),
     [
         (definition(), []),
         (
@@ -74,8 +74,8 @@ def named(**names):
         ),
     ],
 )
-def test_crd_schema_is_validated(document, told):
+def test_crd_schema_is_validated(document, expected):
     found = refusals(document)
-    for text in told:
-        assert any(text in fault for fault in found), (text, found)
-    assert bool(found) == bool(told), found
+    for text in expected:
+        assert any(text in error for error in found), (text, found)
+    assert bool(found) == bool(expected), found

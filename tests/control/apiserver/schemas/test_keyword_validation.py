@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.control.apiserver.schemas.samples import TEXT, faults_of, of
+from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "expected"),
     [
         (of({"type": "text"}), 'Unsupported value: "text": supported values: "array", "boolean"'),
         (of({"type": "null"}), "type cannot be set to null, use nullable as an alternative"),
@@ -29,8 +29,8 @@ from tests.control.apiserver.schemas.samples import TEXT, faults_of, of
         (of(TEXT, nullable=True), "schema.nullable: Forbidden: nullable cannot be true at the root"),
     ],
 )
-def test_a_keyword_must_be_supported(schema, told):
-    found = faults_of(schema)
-    assert bool(found) == bool(told), found
-    if told:
-        assert any(told in fault for fault in found), found
+def test_a_keyword_must_be_supported(schema, expected):
+    found = errors_of(schema)
+    assert bool(found) == bool(expected), found
+    if expected:
+        assert any(expected in error for error in found), found

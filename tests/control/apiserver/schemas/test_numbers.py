@@ -7,7 +7,7 @@ from tests.control.apiserver.schemas.samples import tree
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         (
             {"type": "number", "maximum": 1.5},
@@ -22,13 +22,13 @@ from tests.control.apiserver.schemas.samples import tree
         ({"type": "integer", "multipleOf": 2}, 3, "spec: Invalid value: 3: spec in body should be a multiple of 2"),
     ],
 )
-def test_validation_errors_match_upstream(schema, value, told):
+def test_validation_errors_match_upstream(schema, value, expected):
     found = [f"{cause.field}: {cause.message}" for cause in validation.validate({"spec": value}, tree(schema))]
-    assert found[:1] == ([told] if told else [])
+    assert found[:1] == ([expected] if expected else [])
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         ({"type": "number", "multipleOf": 0.1}, 0.3, []),
         ({"type": "number", "multipleOf": 0.1}, 0.35, ["spec in body should be a multiple of 0.1"]),
@@ -54,7 +54,7 @@ def test_validation_errors_match_upstream(schema, value, told):
         ),
     ],
 )
-def test_value_is_formatted_in_error_messages(schema, value, told):
+def test_value_is_formatted_in_error_messages(schema, value, expected):
     causes = validation.validate(value, structural.build(schema), "spec")
-    assert len(causes) == len(told)
-    assert all(words in cause.message for words, cause in zip(told, causes, strict=True))
+    assert len(causes) == len(expected)
+    assert all(words in cause.message for words, cause in zip(expected, causes, strict=True))

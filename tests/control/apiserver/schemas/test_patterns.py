@@ -2,18 +2,18 @@
 
 import pytest
 
-from tests.control.apiserver.schemas.samples import TEXT, faults_of, of
+from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "expected"),
     [
         (of(TEXT | {"pattern": "("}), "properties[spec].pattern: Invalid value"),
         (of(TEXT | {"pattern": "a(?=b)"}), "error parsing regexp: invalid or unsupported Perl syntax: `(?=`"),
     ],
 )
-def test_a_pattern_must_be_one_of_re2(schema, told):
-    found = faults_of(schema)
-    assert bool(found) == bool(told), found
-    if told:
-        assert any(told in fault for fault in found), found
+def test_a_pattern_must_be_one_of_re2(schema, expected):
+    found = errors_of(schema)
+    assert bool(found) == bool(expected), found
+    if expected:
+        assert any(expected in error for error in found), found

@@ -13,13 +13,13 @@ from tests.control.apiserver.schemas.samples import OPEN, TEXT, tree
 
 
 def pruned(spec, schema):
-    faults = []
-    made = pruning.prune({"spec": spec}, tree(schema), faults)
-    return made.get("spec"), faults
+    errors = []
+    made = pruning.prune({"spec": spec}, tree(schema), errors)
+    return made.get("spec"), errors
 
 
 @pytest.mark.parametrize(
-    ("schema", "given_spec", "kept", "told"),
+    ("schema", "given_spec", "kept", "expected"),
     [
         ({"type": "object", "properties": {"a": TEXT}}, {"a": "1", "b": 2}, {"a": "1"}, ['unknown field "spec.b"']),
         ({"type": "object", OPEN: True}, {"a": {"b": [1]}}, {"a": {"b": [1]}}, []),
@@ -50,8 +50,8 @@ def pruned(spec, schema):
         ),
     ],
 )
-def test_unknown_fields_are_left_out(schema, given_spec, kept, told):
-    assert pruned(given_spec, schema) == (kept, told)
+def test_unknown_fields_are_left_out(schema, given_spec, kept, expected):
+    assert pruned(given_spec, schema) == (kept, expected)
 
 
 SCALARS = st.one_of(st.none(), st.booleans(), st.integers(-5, 5), st.text("ab", max_size=3))
@@ -90,9 +90,9 @@ def test_pruning_and_defaulting_are_idempotent(schema, value):
     node = tree(schema)
     assert check_schema(node.schema, "schema", has_status=False) == []
     once = pruning.prune({"spec": value}, node, [])
-    faults = []
-    assert pruning.prune(once, node, faults) == once
-    assert faults == []
+    errors = []
+    assert pruning.prune(once, node, errors) == once
+    assert errors == []
     defaulting.default(once, node)
     again = copy.deepcopy(once)
     defaulting.default(again, node)

@@ -3,13 +3,13 @@
 import pytest
 
 from minik8s.control.apiserver.schemas.schema_validation import check_schema
-from tests.control.apiserver.schemas.samples import INTEGER, TEXT, faults_of, listed, of, ruled
+from tests.control.apiserver.schemas.samples import INTEGER, TEXT, errors_of, listed, of, ruled
 
 NAMED = {"type": "object", "properties": {"namespace": TEXT | {"maxLength": 9}}}
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "expected"),
     [
         (of(INTEGER | {"x-kubernetes-validations": [{"rule": "self >"}]}), "rule: Invalid value"),
         (of(INTEGER | {"x-kubernetes-validations": [{"rule": "self + 1"}]}), "must evaluate to a bool"),
@@ -23,11 +23,11 @@ NAMED = {"type": "object", "properties": {"namespace": TEXT | {"maxLength": 9}}}
         ),
     ],
 )
-def test_invalid_cel_rule_is_rejected(schema, told):
-    found = faults_of(schema)
-    assert bool(found) == bool(told), found
-    if told:
-        assert any(told in fault for fault in found), found
+def test_invalid_cel_rule_is_rejected(schema, expected):
+    found = errors_of(schema)
+    assert bool(found) == bool(expected), found
+    if expected:
+        assert any(expected in error for error in found), found
 
 
 HINT = "(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are"
@@ -48,7 +48,7 @@ SQUARE = "self.all(x, self.all(y, x == y))"
     ],
 )
 def test_rules_that_may_cost_too_much_are_refused(schema, factor):
-    found = faults_of(of(schema))
+    found = errors_of(of(schema))
     assert bool(found) == bool(factor)
     if factor:
         assert f".rule: Forbidden: {DEAR}{factor} {HINT}" in found[0]
@@ -58,7 +58,7 @@ def test_total_cost_of_all_rules_is_limited():
     """Each is within its limit; the four that cost most are named."""
     rule = "self.contains('test')"
     schema = {"type": "object", "properties": {f"p{n}": listed(ruled(TEXT, rule), maxItems=30) for n in range(11)}}
-    found = faults_of(schema)
+    found = errors_of(schema)
     assert len(found) == 5
     assert found[0].endswith(
         "Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
@@ -69,5 +69,5 @@ def test_total_cost_of_all_rules_is_limited():
 
 def test_stored_rule_is_not_rejected_for_its_cost():
     schema = of(listed(ruled(TEXT, "self.contains('test')"), maxItems=64))
-    assert faults_of(schema)
+    assert errors_of(schema)
     assert check_schema(schema, "schema", has_status=False, is_known=True) == []

@@ -28,20 +28,20 @@ def test_only_transition_rules_run_on_unchanged_values():
 def test_failed_rule_uses_its_message_reason_and_field_path():
     schema = {"type": "object", "properties": {"a": {"type": "integer"}, "my-name": TEXT}}
 
-    def told(**rule):
+    def reported(**rule):
         return broken(schema | {"x-kubernetes-validations": [{"rule": "self.a < 3"} | rule]}, {"a": 5, "my-name": "n"})
 
-    assert told() == ["spec: Invalid value: failed rule: self.a < 3"]
-    assert told(message="too big") == ["spec: Invalid value: too big"]
-    assert told(messageExpression="'a is ' + string(self.a)") == ["spec: Invalid value: a is 5"]
-    assert told(messageExpression="string(1/(self.a-5))", message="x") == ["spec: Invalid value: x"]
-    assert told(reason="FieldValueForbidden", message="no") == ["spec: Forbidden: no"]
-    assert told(reason="FieldValueRequired", message="no", fieldPath=".a") == ["spec.a: Required value: no"]
-    assert told(rule="self.my__dash__name == 'n'") == []
+    assert reported() == ["spec: Invalid value: failed rule: self.a < 3"]
+    assert reported(message="too big") == ["spec: Invalid value: too big"]
+    assert reported(messageExpression="'a is ' + string(self.a)") == ["spec: Invalid value: a is 5"]
+    assert reported(messageExpression="string(1/(self.a-5))", message="x") == ["spec: Invalid value: x"]
+    assert reported(reason="FieldValueForbidden", message="no") == ["spec: Forbidden: no"]
+    assert reported(reason="FieldValueRequired", message="no", fieldPath=".a") == ["spec.a: Required value: no"]
+    assert reported(rule="self.my__dash__name == 'n'") == []
     free = {"type": "object", "additionalProperties": TEXT, "x-kubernetes-validations": [{"rule": "false"}]}
     free["x-kubernetes-validations"][0]["fieldPath"] = "['a']"
     assert broken(free, {"a": "b"}) == ["spec.[a]: Invalid value: failed rule: false"]
-    assert told(rule="1/(self.a-5) > 0") == [
+    assert reported(rule="1/(self.a-5) > 0") == [
         'spec: Invalid value: "object": division by zero evaluating rule: 1/(self.a-5) > 0'
     ]
 
@@ -73,10 +73,10 @@ def test_rule_evaluation_of_one_object_has_a_cost_limit():
     items = {"type": "array", "items": {"type": "integer"}}
     rule = {"rule": "self.all(a, self.all(b, self.all(c, a + b + c >= 0)))"}
     schema = items | {"x-kubernetes-validations": [rule, {"rule": "false"}]}
-    (told,) = broken(schema, list(range(400)))
-    assert "actual cost limit exceeded': no further validation rules will be run due to call cost exceeds" in told
-    (told,) = broken(schema, list(range(400)), steps=5000)
-    assert "validation failed due to running out of cost budget, no further validation rules will be run" in told
+    (reported,) = broken(schema, list(range(400)))
+    assert "actual cost limit exceeded': no further validation rules will be run due to call cost exceeds" in reported
+    (reported,) = broken(schema, list(range(400)), steps=5000)
+    assert "validation failed due to running out of cost budget, no further validation rules will be run" in reported
 
 
 def test_fields_are_named_by_identifiers_and_keys_of_maps_as_they_are():

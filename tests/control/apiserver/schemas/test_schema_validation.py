@@ -36,9 +36,9 @@ def test_a_schema_as_generators_write_it_is_structural():
     node = structural.build(schema)
     container = {"name": "a", "image": "i", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}, "what": 1}
     document = {"spec": {"template": {"spec": {"containers": [container]}}}}
-    faults = []
-    kept = pruning.prune(document, node, faults)
-    assert faults == ['unknown field "spec.template.spec.containers[0].what"']
+    errors = []
+    kept = pruning.prune(document, node, errors)
+    assert errors == ['unknown field "spec.template.spec.containers[0].what"']
     assert validation.validate(kept, node) == []
 
 

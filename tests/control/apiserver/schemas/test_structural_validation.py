@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.control.apiserver.schemas.samples import TEXT, faults_of, of
+from tests.control.apiserver.schemas.samples import TEXT, errors_of, of
 
 
 @pytest.mark.parametrize(
-    ("schema", "told"),
+    ("schema", "expected"),
     [
         (of({"type": "object"}), []),
         (of({}), "properties[spec].type: Required value: must not be empty for specified object fields"),
@@ -46,8 +46,8 @@ from tests.control.apiserver.schemas.samples import TEXT, faults_of, of
         ),
     ],
 )
-def test_a_schema_must_be_structural(schema, told):
-    found = faults_of(schema)
-    assert bool(found) == bool(told), found
-    if told:
-        assert any(told in fault for fault in found), found
+def test_a_schema_must_be_structural(schema, expected):
+    found = errors_of(schema)
+    assert bool(found) == bool(expected), found
+    if expected:
+        assert any(expected in error for error in found), found

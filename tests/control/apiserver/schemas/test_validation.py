@@ -7,7 +7,7 @@ from tests.control.apiserver.schemas.samples import TEXT, tree
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         (TEXT | {"maxLength": 2}, "abc", "spec: Too long: may not be more than 2 bytes"),
         (TEXT | {"minLength": 2}, "a", 'spec: Invalid value: "a": spec in body should be at least 2 chars long'),
@@ -46,13 +46,13 @@ from tests.control.apiserver.schemas.samples import TEXT, tree
         (TEXT | {"nullable": True}, None, None),
     ],
 )
-def test_validation_errors_match_upstream(schema, value, told):
+def test_validation_errors_match_upstream(schema, value, expected):
     found = [f"{cause.field}: {cause.message}" for cause in validation.validate({"spec": value}, tree(schema))]
-    assert found[:1] == ([told] if told else [])
+    assert found[:1] == ([expected] if expected else [])
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         (
             {"type": "array", "x-kubernetes-list-type": "set", "items": TEXT},
@@ -71,13 +71,13 @@ def test_validation_errors_match_upstream(schema, value, told):
         ),
     ],
 )
-def test_set_and_map_lists_reject_duplicates(schema, value, told):
+def test_set_and_map_lists_reject_duplicates(schema, value, expected):
     (cause,) = validation.validate_lists({"spec": value}, tree(schema))
-    assert f"{cause.field}: {cause.message}" == told
+    assert f"{cause.field}: {cause.message}" == expected
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         ({"type": "string", "minLength": 2, "pattern": "^b"}, "a", ["spec in body should be at least 2 chars long"]),
         ({"type": "string", "nullable": True, "enum": ["a"]}, None, ['Unsupported value: null: supported values: "a"']),
@@ -94,7 +94,7 @@ def test_set_and_map_lists_reject_duplicates(schema, value, told):
         ),
     ],
 )
-def test_value_is_formatted_in_error_messages(schema, value, told):
+def test_value_is_formatted_in_error_messages(schema, value, expected):
     causes = validation.validate(value, structural.build(schema), "spec")
-    assert len(causes) == len(told)
-    assert all(words in cause.message for words, cause in zip(told, causes, strict=True))
+    assert len(causes) == len(expected)
+    assert all(words in cause.message for words, cause in zip(expected, causes, strict=True))

@@ -193,10 +193,10 @@ async def test_streams_appear_in_audit_log_and_metrics(world, tmp_path):
         ("ResponseComplete", 404),
     ]
     assert {event["objectRef"]["subresource"] for event in events} == {"exec"}
-    told = generate_latest(n1.server.registry).decode()
+    metrics = generate_latest(n1.server.registry).decode()
     for code in (101, 404):
         place = 'group="",resource="pods",scope="resource",subresource="exec",verb="CONNECT",version="v1"'
-        assert f'apiserver_request_total{{code="{code}",component="apiserver",dry_run="",{place}}} 1.0' in told
+        assert f'apiserver_request_total{{code="{code}",component="apiserver",dry_run="",{place}}} 1.0' in metrics
 
 
 @scenario

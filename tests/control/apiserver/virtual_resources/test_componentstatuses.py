@@ -18,7 +18,7 @@ def lease(renewed="2026-12-17T12:00:00.000000Z", **spec):
 
 
 @pytest.mark.parametrize(
-    ("found", "fault"),
+    ("found", "error"),
     [
         (lease(), ""),
         (lease("2026-12-17T11:59:45Z"), ""),
@@ -27,8 +27,8 @@ def lease(renewed="2026-12-17T12:00:00.000000Z", **spec):
         (None, "no component holds the lease kube-system/x"),
     ],
 )
-def test_component_with_a_renewed_lease_is_healthy(found, fault):
-    assert fault_of_lease("x", found, NOON_S) == fault
+def test_component_with_a_renewed_lease_is_healthy(found, error):
+    assert fault_of_lease("x", found, NOON_S) == error
 
 
 @scenario

@@ -120,17 +120,17 @@ async def test_deletion_uses_the_latest_revision():
 @scenario
 async def test_a_write_that_has_happened_before_its_response_was_lost_is_not_made_again():
     async with local_store() as store:
-        faults: dict[int, str] = {}
+        errors: dict[int, str] = {}
         async with local_core(store=store) as other:
 
             async def write_too():
                 await Client(other.api).patch("configmaps", "a", {"data": {"x": "2"}})
 
-            faulty = FaultyStore(store, faults, write_too)
+            faulty = FaultyStore(store, errors, write_too)
             async with local_core(store=faulty) as core:
                 client = Client(core.api)
                 await client.create("configmaps", {"metadata": {"name": "a", "finalizers": ["a/b"]}})
-                faults[faulty.txns + 1] = LOST_AFTER
+                errors[faulty.txns + 1] = LOST_AFTER
                 add = [{"op": "add", "path": "/metadata/finalizers/-", "value": "c/d"}]
                 patched = await client.patch("configmaps", "a", add, JSON_PATCH)
                 assert "data" not in patched  # The response has the object as this write left it.

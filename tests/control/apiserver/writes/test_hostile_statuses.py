@@ -1,4 +1,4 @@
-"""Whatever a client writes to the status of a built-in kind, it is written, or the fault is the client's."""
+"""Whatever a client writes to the status of a built-in kind, it is written, or the error is the client's."""
 
 import json
 

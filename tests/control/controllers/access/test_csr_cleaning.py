@@ -21,8 +21,8 @@ HOUR, DAY = 3600, 86_400
 
 def asked(*conditions, certificate=""):
     """One that was made at 0, and answered at 100."""
-    told = [{"type": one, "status": "True", "lastUpdateTime": at(100)} for one in conditions]
-    status = {"conditions": told, "certificate": base64.b64encode(certificate.encode()).decode()}
+    status_conditions = [{"type": one, "status": "True", "lastUpdateTime": at(100)} for one in conditions]
+    status = {"conditions": status_conditions, "certificate": base64.b64encode(certificate.encode()).decode()}
     document = {"metadata": {"name": "a", "creationTimestamp": at(0)}, "spec": {"request": "", "signerName": "a/b"}}
     return msgspec.convert(document | {"status": status}, CertificateSigningRequest)
 

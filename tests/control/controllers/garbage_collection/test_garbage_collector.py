@@ -84,12 +84,12 @@ async def test_an_owner_is_looked_for_by_kind_and_name_in_the_dependents_namespa
 
         assert await until(left) == {"right", "of-a-strange-kind"}
 
-        async def told():
+        async def is_reported():
             found = (await client.list(EVENTS, namespace="other")).items
             return [one.message for one in found if one.reason == "OwnerRefInvalidNamespace"]
 
         identity = f"[v1/ConfigMap, namespace: other, name: owner, uid: {owner.metadata.uid}]"
-        assert await until(told) == [f'ownerRef {identity} does not exist in namespace "other"']
+        assert await until(is_reported) == [f'ownerRef {identity} does not exist in namespace "other"']
 
 
 @scenario

@@ -30,14 +30,14 @@ def test_ready_and_not_ready_addresses_are_separated():
 
 
 @pytest.mark.parametrize(
-    ("ready", "others", "told"),
+    ("ready", "others", "expected"),
     [(0, 0, (0, 0, False)), (3, 2, (3, 2, False)), (900, 300, (900, 100, True)), (1200, 3, (1000, 0, True))],
 )
-def test_there_are_a_thousand_addresses_at_most_and_ready_ones_come_first(ready, others, told):
+def test_there_are_a_thousand_addresses_at_most_and_ready_ones_come_first(ready, others, expected):
     pods = [pod(f"p{n}", ip=f"10.0.{n // 200}.{n % 200}", ready=n < ready) for n in range(ready + others)]
     subsets = subsets_of(service(), pods)
     is_cut = truncate(subsets)
-    assert (len(ips(subsets)), len(ips(subsets, "notReadyAddresses")), is_cut) == told
+    assert (len(ips(subsets)), len(ips(subsets, "notReadyAddresses")), is_cut) == expected
 
 
 def test_ports_with_the_same_addresses_are_one_subset():

@@ -66,12 +66,12 @@ def test_named_target_ports_are_found_in_sidecars_but_not_init_containers():
 
 
 @pytest.mark.parametrize(
-    ("hostname", "subdomain", "told"), [("web-0", "web", "web-0"), ("web-0", "db", None), (None, "web", None)]
+    ("hostname", "subdomain", "expected"), [("web-0", "web", "web-0"), ("web-0", "db", None), (None, "web", None)]
 )
-def test_an_endpoint_has_the_hostname_of_a_pod_whose_subdomain_is_the_service(hostname, subdomain, told):
+def test_an_endpoint_has_the_hostname_of_a_pod_whose_subdomain_is_the_service(hostname, subdomain, expected):
     one = pod()
     one.spec.hostname, one.spec.subdomain = hostname, subdomain
-    assert endpoint_of(service(), one).get("hostname") == told
+    assert endpoint_of(service(), one).get("hostname") == expected
 
 
 def many(count, start=0):

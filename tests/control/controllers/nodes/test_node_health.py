@@ -41,15 +41,15 @@ def test_a_cordoned_node_is_tainted():
 
 
 def test_a_silent_node_is_unknown_once():
-    told = node_health.unknown_conditions(node(ready="True"), NOW_S)
-    assert {one["type"]: one["reason"] for one in told} == {
+    conditions = node_health.unknown_conditions(node(ready="True"), NOW_S)
+    assert {one["type"]: one["reason"] for one in conditions} == {
         "Ready": "NodeStatusUnknown",
         "MemoryPressure": "NodeStatusNeverUpdated",
         "DiskPressure": "NodeStatusNeverUpdated",
         "PIDPressure": "NodeStatusNeverUpdated",
     }
     silent = node()
-    silent.status.conditions = msgspec.convert(told, list[NodeCondition])
+    silent.status.conditions = msgspec.convert(conditions, list[NodeCondition])
     assert node_health.unknown_conditions(silent, NOW_S) == []
 
 

@@ -24,7 +24,7 @@ async def test_taint_eviction_and_its_cancellation_are_reported():
             spec = {"containers": [{"name": "c", "image": "i"}], "nodeName": "n1", "tolerations": tolerations}
             await client.create(PODS, {"metadata": meta, "spec": spec}, namespace="default")
 
-        async def told(message):
+        async def is_reported(message):
             found = (await client.list(EVENTS)).items
             return next((one.source.component for one in found if one.message == message), None)
 
@@ -32,11 +32,11 @@ async def test_taint_eviction_and_its_cancellation_are_reported():
             keys = {taint.key for taint in (await client.get(NODES, "n1")).spec.taints or ()}
             return keys == set(names)
 
-        await until(lambda: told("Node n1 event: Registered Node n1 in Controller"))
+        await until(lambda: is_reported("Node n1 event: Registered Node n1 in Controller"))
         await until(has_taints)
         await client.patch(NODES, "n1", {"spec": {"taints": [TAINT]}})
         manager = "taint-eviction-controller"
-        assert await until(lambda: told("Marking for deletion Pod default/leaves")) == manager
+        assert await until(lambda: is_reported("Marking for deletion Pod default/leaves")) == manager
 
         async def marked():
             return (await client.get(PODS, "leaves", namespace="default")).metadata.deletionTimestamp
@@ -47,4 +47,4 @@ async def test_taint_eviction_and_its_cancellation_are_reported():
         assert (why.reason, why.observedGeneration) == ("DeletionByTaintManager", 1)
         assert (await client.get(PODS, "waits", namespace="default")).metadata.deletionTimestamp is None
         await client.patch(NODES, "n1", {"spec": {"taints": None}})
-        assert await until(lambda: told("Cancelling deletion of Pod default/waits")) == manager
+        assert await until(lambda: is_reported("Cancelling deletion of Pod default/waits")) == manager

@@ -11,9 +11,9 @@ def restarted(name, times, sidecars=0):
     """A pod whose containers have restarted."""
     one = pod(name)
     one.spec.initContainers = [Container(name="s", restartPolicy="Always")]
-    told = {"image": "i", "imageID": "", "ready": True}
-    one.status.containerStatuses = [ContainerStatus(name="c", restartCount=times, **told)]
-    one.status.initContainerStatuses = [ContainerStatus(name="s", restartCount=sidecars, **told)]
+    container_status = {"image": "i", "imageID": "", "ready": True}
+    one.status.containerStatuses = [ContainerStatus(name="c", restartCount=times, **container_status)]
+    one.status.initContainerStatuses = [ContainerStatus(name="s", restartCount=sidecars, **container_status)]
     return one
 
 

@@ -129,15 +129,15 @@ def test_a_volume_is_attached_while_a_pod_wants_it_or_a_kubelet_has_it():
             status = {"status": {"attached": True}}
             await client.patch(VOLUMEATTACHMENTS, found.metadata.name, status, subresource="status")
 
-            async def is_told():
+            async def is_reported():
                 status = (await client.get(NODES, "n1")).status
                 return status and [one.name for one in status.volumesAttached or ()] == [NAME]
 
-            await until(is_told)
+            await until(is_reported)
             await client.patch(NODES, "n1", {"status": {"volumesInUse": [NAME]}}, subresource="status")
             await client.delete(PODS, "n1", namespace="default", grace_period_s=0)
             await consume(client, "n2")
-            assert await attachment_of("n1") and await is_told() and not await attachment_of("n2")
+            assert await attachment_of("n1") and await is_reported() and not await attachment_of("n2")
             await client.patch(NODES, "n1", {"status": {"volumesInUse": None}}, subresource="status")
             found = await until(lambda: attachment_of("n2"))
             assert not await attachment_of("n1")

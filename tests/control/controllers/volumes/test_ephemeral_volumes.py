@@ -40,10 +40,10 @@ async def test_event_reports_a_claim_that_the_pod_does_not_own():
         volumes = [{"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": SPEC}}}]
         await made.create("pods", pod("p", nodeName="n", volumes=volumes))
 
-        async def told():
+        async def is_reported():
             events = msgspec.json.decode((await made.call("list", "events")).body)["items"]
             return [(one["reason"], one["message"]) for one in events]
 
-        [(reason, message)] = await until(told)
+        [(reason, message)] = await until(is_reported)
         assert reason == "FailedBinding"
         assert message.startswith("ephemeral volume scratch: PVC default/p-scratch was not created for pod default/p")

@@ -38,7 +38,7 @@ LONG_AGO = {"created_s": -2 * HOUR_S}
 
 
 @pytest.mark.parametrize(
-    ("fields", "jobs", "is_created", "told"),
+    ("fields", "jobs", "is_created", "expected"),
     [
         ({}, [], False, []),
         (LONG_AGO, [], True, []),
@@ -68,9 +68,9 @@ LONG_AGO = {"created_s": -2 * HOUR_S}
         "never",
     ],
 )
-def test_a_job_is_created_for_the_last_time_that_passed(fields, jobs, is_created, told):
+def test_a_job_is_created_for_the_last_time_that_passed(fields, jobs, is_created, expected):
     decided = decide(jobs, **fields)
-    assert (decided.create is not None, reasons(decided)) == (is_created, told)
+    assert (decided.create is not None, reasons(decided)) == (is_created, expected)
 
 
 def test_job_is_named_after_its_scheduled_time_and_annotated_in_the_time_zone():

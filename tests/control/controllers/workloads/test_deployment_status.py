@@ -53,11 +53,11 @@ def test_finished_rollout_has_its_condition_and_explicit_counts():
 
 
 @pytest.mark.parametrize(
-    ("told", "terminating"), [((2, 1), 3), ((2, None), None), ((0, 0), 0)], ids=["sum", "one does not say", "none"]
+    ("reported", "terminating"), [((2, 1), 3), ((2, None), None), ((0, 0), 0)], ids=["sum", "one does not say", "none"]
 )
-def test_terminating_replicas_are_counted_if_all_replicasets_report_them(told, terminating):
+def test_terminating_replicas_are_counted_if_all_replicasets_report_them(reported, terminating):
     sets = [numbered("new", 3, 2), numbered("old", 0, 1, image="v0")]
-    for one, count in zip(sets, told, strict=True):
+    for one, count in zip(sets, reported, strict=True):
         one.status.terminatingReplicas = count
     assert decide(deployment(), sets).status.status["terminatingReplicas"] == terminating
 
@@ -71,8 +71,12 @@ def test_min_ready_seconds_is_propagated_without_a_rollout():
 
 
 def test_a_replicaset_that_cannot_be_made_ends_progress():
-    told = failure_of(deployment(), "Failed to create", NOW_S)["conditions"][0]
-    assert (told["status"], told["reason"], told["message"]) == ("False", "ReplicaSetCreateError", "Failed to create")
+    reported = failure_of(deployment(), "Failed to create", NOW_S)["conditions"][0]
+    assert (reported["status"], reported["reason"], reported["message"]) == (
+        "False",
+        "ReplicaSetCreateError",
+        "Failed to create",
+    )
     assert failure_of(deployment(progressDeadlineSeconds=None), "Failed to create", NOW_S) is None
 
 

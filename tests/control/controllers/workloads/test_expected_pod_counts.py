@@ -72,10 +72,10 @@ async def test_kind_without_a_scale_allows_no_disruption():
         why = "gadgets.example.com does not implement the scale subresource"
         assert (status.disruptionsAllowed, condition.reason, condition.message) == (0, "SyncFailed", why)
 
-        async def told():
+        async def is_reported():
             return [one.message for one in (await client.list(EVENTS)).items if one.reason.startswith("Calculate")]
 
-        assert (await until(told))[0] == f"Failed to calculate the number of expected pods: {why}"
+        assert (await until(is_reported))[0] == f"Failed to calculate the number of expected pods: {why}"
 
 
 @scenario

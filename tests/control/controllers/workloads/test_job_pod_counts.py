@@ -8,11 +8,11 @@ def test_succeeded_pod_is_recorded_then_released_then_counted():
     ended = job_pod("a", "Succeeded")
     first = decide([ended])
     assert first.status["uncountedTerminatedPods"]["succeeded"] == ["a"]
-    assert (first.status["succeeded"], names(first.let_go)) == (None, ["a"])
+    assert (first.status["succeeded"], names(first.counted)) == (None, ["a"])
     assert conditions(first) == [("SuccessCriteriaMet", "CompletionsReached")]
     # The finalizer's removal was lost: the same again, and no other count.
     again = decide([ended], status=first.status)
-    assert (again.status, names(again.let_go)) == (None, ["a"])
+    assert (again.status, names(again.counted)) == (None, ["a"])
     ended.metadata.finalizers = None
     last = decide([ended], status=first.status)
     assert last.status["uncountedTerminatedPods"] == {"succeeded": None, "failed": None}
@@ -25,7 +25,7 @@ def test_succeeded_pod_is_recorded_then_released_then_counted():
 def test_uncounted_successes_cause_no_replacement_pods():
     ended = [job_pod(f"p{number}", "Succeeded") for number in range(501)]
     decided = decide(ended, completions=501, parallelism=501)
-    assert (len(decided.let_go), decided.create) == (500, [])
+    assert (len(decided.counted), decided.create) == (500, [])
 
 
 def test_a_pod_that_is_gone_before_it_was_counted_for_good_still_counts():

@@ -12,7 +12,7 @@ from tests.control.controllers.running import controllers
 from tests.waiting import until
 
 
-def told(reason="PreemptionByScheduler", status="True", **more):
+def disrupted_pod(reason="PreemptionByScheduler", status="True", **more):
     one = pod(**more)
     one.status.conditions = [*one.status.conditions]
     one.status.conditions[0].type, one.status.conditions[0].status = "DisruptionTarget", status
@@ -23,15 +23,15 @@ def told(reason="PreemptionByScheduler", status="True", **more):
 @pytest.mark.parametrize(
     ("one", "left_s"),
     [
-        (told(ready_s=-30), 90),
-        (told(ready_s=-300), 0),
-        (told(ready_s=-300, status="False"), None),
-        (told("TerminationByKubelet", ready_s=-300), None),
-        (told(ready_s=-300, deletionTimestamp=at(-200)), None),
-        (told(ready_s=-300, phase="Failed"), None),
+        (disrupted_pod(ready_s=-30), 90),
+        (disrupted_pod(ready_s=-300), 0),
+        (disrupted_pod(ready_s=-300, status="False"), None),
+        (disrupted_pod("TerminationByKubelet", ready_s=-300), None),
+        (disrupted_pod(ready_s=-300, deletionTimestamp=at(-200)), None),
+        (disrupted_pod(ready_s=-300, phase="Failed"), None),
         (pod(ready_s=-300), None),
     ],
-    ids=["it may still go", "it stays", "taken back", "by its kubelet", "it goes", "it has ended", "never told"],
+    ids=["it may still go", "it stays", "taken back", "by its kubelet", "it goes", "it has ended", "no condition"],
 )
 def test_disruption_target_condition_is_stale_after_two_minutes(one, left_s):
     assert stale_in_s(one, NOW_S) == left_s

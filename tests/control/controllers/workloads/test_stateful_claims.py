@@ -73,10 +73,10 @@ def test_a_claim_with_another_controller_does_not_stop_the_set(when):
             await sets.has()
             assert await sets.owners("data-db-1") == [("ConfigMap", "keeper")]
 
-            async def told():
+            async def is_reported():
                 return "ConflictingController" in {one.reason for one in (await sets.client.list(EVENTS)).items}
 
-            await until(told)
+            await until(is_reported)
 
     run()
 

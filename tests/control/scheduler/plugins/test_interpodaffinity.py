@@ -58,7 +58,7 @@ def rather(kind, *terms, weight=100):
         "the second goes to the first",
         "one pod must meet all terms",
         "several keys",
-        "finished pods are no company",
+        "finished pods do not count",
         "no selector means nobody",
     ],
 )

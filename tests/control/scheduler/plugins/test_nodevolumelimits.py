@@ -71,8 +71,8 @@ def test_node_accepts_volumes_up_to_the_driver_limit(count, asked, running, atta
     state = Attached({"n1": limits(count)}, {name: attachment(name) for name in attached})
     info = pod_info(using("p", *asked))
     allows = prepare_filter(info, storage(), state)
-    told = [tuple(allows(info, one)) if allows else () for one in snapshot.nodes()]
-    assert told == [() if fits else ("node(s) exceed max volume count",), ()]
+    reasons = [tuple(allows(info, one)) if allows else () for one in snapshot.nodes()]
+    assert reasons == [() if fits else ("node(s) exceed max volume count",), ()]
 
 
 def test_other_volumes_do_not_count():

@@ -32,7 +32,7 @@ def storage(asked=(), volumes=(), which=LATE):
 
 
 def reasons(found, *names):
-    """What each node is told."""
+    """The reasons against each node."""
     wanted = needs(pod(*(one.metadata.name for one in found.claims.values())), found)
     assert not wanted.refusal
     info = pod_info(pod())
@@ -109,7 +109,7 @@ def capacity(size, largest=None, **labels):
         ([], True, "node(s) did not have enough free storage"),
         ([], False, ""),
     ],
-    ids=["enough", "too little", "volumes are smaller", "out of reach", "one place has it", "nowhere", "not told"],
+    ids=["enough", "too little", "volumes are smaller", "out of reach", "one place has it", "nowhere", "not reported"],
 )
 def test_provisioning_respects_the_storage_capacity_of_the_driver(capacities, tells, why):
     found = storage([claim()])

@@ -22,22 +22,22 @@ def using(name, *, on="", priority=0, **source):
 
 
 def judged(asked, running, claims=None):
-    """What a pod is told on n1, which has `running`, and on n2."""
+    """The reasons against a pod on n1, which has `running`, and on n2."""
     snapshot, info = snapshot_of([node("n1"), node("n2")], running), pod_info(asked)
     allows = volumerestrictions.prepare_filter(info, snapshot, claims or {})
     return [tuple(allows(info, one)) if allows else () for one in snapshot.nodes()]
 
 
 @pytest.mark.parametrize(
-    ("mode", "running", "told"),
+    ("mode", "running", "expected"),
     [
         ("ReadWriteOncePod", [using("x", on="n1")], [IN_USE, IN_USE]),
         ("ReadWriteOncePod", [], [(), ()]),
         ("ReadWriteOnce", [using("x", on="n1")], [(), ()]),
     ],
 )
-def test_read_write_once_pod_claim_is_used_by_one_pod(mode, running, told):
-    assert judged(using("p"), running, {"d/c": claim(accessModes=[mode])}) == told
+def test_read_write_once_pod_claim_is_used_by_one_pod(mode, running, expected):
+    assert judged(using("p"), running, {"d/c": claim(accessModes=[mode])}) == expected
 
 
 def test_a_more_important_pod_takes_the_claim_of_another():
@@ -66,7 +66,7 @@ NO_DISK = ("node(s) had no available disk",)
 
 
 @pytest.mark.parametrize(
-    ("mine", "other", "told"),
+    ("mine", "other", "expected"),
     [
         ({"gcePersistentDisk": {"pdName": "d"}}, {"gcePersistentDisk": {"pdName": "d"}}, NO_DISK),
         ({"gcePersistentDisk": {"pdName": "d"}}, {"gcePersistentDisk": {"pdName": "e"}}, ()),
@@ -84,5 +84,5 @@ NO_DISK = ("node(s) had no available disk",)
     ],
     ids=["written twice", "two disks", "read only", "aws", "a monitor in common"],
 )
-def test_writable_disk_is_used_by_one_pod_per_node(mine, other, told):
-    assert judged(using("p", **mine), [using("x", on="n1", **other)]) == [told, ()]
+def test_writable_disk_is_used_by_one_pod_per_node(mine, other, expected):
+    assert judged(using("p", **mine), [using("x", on="n1", **other)]) == [expected, ()]

@@ -26,5 +26,5 @@ def test_a_labelled_volume_is_used_where_it_is(labels, on_node, is_there):
     there.metadata.labels = labels
     allows, info = volumezone.prepare_filter([there]), pod_info(pod())
     [found] = snapshot_of([node(labels=on_node)]).nodes()
-    told = tuple(allows(info, found)) if allows else ()
-    assert told == (() if is_there else ("node(s) had no available volume zone",))
+    reasons = tuple(allows(info, found)) if allows else ()
+    assert reasons == (() if is_there else ("node(s) had no available volume zone",))

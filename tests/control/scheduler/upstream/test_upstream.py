@@ -36,7 +36,7 @@ def scores_of(info, snapshot, nodes, by):
     for name, (score, weight) in by.scores.items():
         found = [score(info, node) for node in nodes]
         note(name, found, found, weight)
-    for name, (measure, scale, weight) in by.tastes.items():
+    for name, (measure, scale, weight) in by.normalized_scores.items():
         found = [measure(info, node) for node in nodes]
         note(name, found, scale(found), weight)
     for name, (rank, weight) in by.ranks.items():

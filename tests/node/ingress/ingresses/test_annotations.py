@@ -42,11 +42,11 @@ def test_annotations_are_read(name: str, value: str, expected: IngressOptions):
     ],
 )
 def test_a_value_that_cannot_be_read_counts_as_not_given(name: str, value: str):
-    options, (fault,) = parse({NGINX + name: value})
+    options, (error,) = parse({NGINX + name: value})
     assert options == IngressOptions()
-    assert repr(value) in fault
+    assert repr(value) in error
 
 
 def test_ignored_annotations_are_reported():
-    options, faults = parse({NGINX + "auth-type": "basic", "example.com/other": "1"})
-    assert (options, faults) == (IngressOptions(), [f"{NGINX}auth-type is not supported, and is ignored"])
+    options, errors = parse({NGINX + "auth-type": "basic", "example.com/other": "1"})
+    assert (options, errors) == (IngressOptions(), [f"{NGINX}auth-type is not supported, and is ignored"])

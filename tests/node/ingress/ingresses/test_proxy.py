@@ -17,10 +17,10 @@ async def test_backend_receives_the_request_and_the_client_address():
     async with program("a") as a, proxying(EVERYTHING, web=[a]) as port, aiohttp.ClientSession() as client:
         sent = {"Host": "H:81", "X-Forwarded-For": "1.2.3.4", "X_Forwarded_For": "5.6.7.8", "Proxy": "evil", "X-A": "1"}
         async with client.put(f"http://{IP}:{port}/a%2Fb/../c?q=%20", data=b"xyz", headers=sent) as answer:
-            told = await answer.json()
+            echoed = await answer.json()
             cookies = answer.headers.getall("Set-Cookie")
-    heard = dict(told["headers"])
-    assert (told["method"], told["body"], cookies) == ("PUT", 3, ["a=1", "b=2"])
+    heard = dict(echoed["headers"])
+    assert (echoed["method"], echoed["body"], cookies) == ("PUT", 3, ["a=1", "b=2"])
     expected = {
         "host": "H:81",
         "x-a": "1",

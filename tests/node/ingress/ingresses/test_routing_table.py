@@ -107,11 +107,11 @@ def test_hosts_with_tls_have_a_certificate():
     made = render([ingress(("h", "/", "a"), tls=tls)], backends("a"), certificates=["default/s", "default/t"])
     found = {host: made.secret(host) for host in ("a.x", "b.y", "h", "z", "else")}
     assert found == {"a.x": "default/s", "b.y": "default/s", "h": "default/t", "z": "", "else": None}
-    assert made.faults == {}
+    assert made.errors == {}
 
 
 @pytest.mark.parametrize(
-    ("made", "fault"),
+    ("made", "error"),
     [
         (ingress(("h", "/", "gone")), 'service "default/gone" does not exist'),
         (ingress(defaultBackend=backend("a", 81)), 'service "default/a" has no port 81'),
@@ -124,9 +124,9 @@ def test_hosts_with_tls_have_a_certificate():
         (ingress(("h", "/", "a"), annotations={NGINX + "backend-protocol": "FCGI"}), "'FCGI' is not one of \"HTTP\""),
     ],
 )
-def test_configuration_errors_are_reported(made: Ingress, fault: str):
-    (told,) = table(made).faults["default/web"]
-    assert fault in told
+def test_configuration_errors_are_reported(made: Ingress, error: str):
+    (message,) = table(made).errors["default/web"]
+    assert error in message
 
 
 def test_host_with_its_own_rules_does_not_inherit_tls():

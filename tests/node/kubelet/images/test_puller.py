@@ -29,7 +29,7 @@ class Runtime(CriClient):
     def __init__(self) -> None:
         super().__init__("unix:///nonesuch")
         self.id = ""
-        self.fault = "denied"
+        self.error = "denied"
         self.progress = ""
         self.program = ""
         self.is_free = asyncio.Event()
@@ -44,7 +44,7 @@ class Runtime(CriClient):
     async def pull_image(self, image, sandbox, login=None, command=None):
         await self.is_free.wait()
         if login is None or login.username != "user":
-            raise CriError("UNKNOWN", self.fault)
+            raise CriError("UNKNOWN", self.error)
         self.id = "sha256:1"
         return self.id
 
@@ -107,16 +107,16 @@ def test_missing_pull_secret_is_reported(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("fault", "reason"),
+    ("error", "reason"),
     [
         ("RegistryUnavailable: gone", "RegistryUnavailable"),
         ("SignatureValidationFailed: x", "SignatureValidationFailed"),
         ("anything", "ErrImagePull"),
     ],
 )
-def test_runtime_errors_map_to_waiting_reasons(tmp_path, fault, reason):
+def test_runtime_errors_map_to_waiting_reasons(tmp_path, error, reason):
     scene = Scene(tmp_path)
-    scene.runtime.fault = fault
+    scene.runtime.error = error
     assert scene.ask() == reason
 
 
@@ -145,21 +145,21 @@ def test_container_that_runs_a_host_program_gets_an_event(tmp_path, policy):
     scene = Scene(tmp_path)
     scene.runtime.id, scene.runtime.program = "sha256:3", "sh"
     assert scene.ask("user", policy=policy)
-    told = f'Container runs "sh", a program of this machine, and not the image "{IMAGE}"'
-    assert (scene.events.reasons[-1], scene.events.messages[-1]) == ("Pulled", told)
+    message = f'Container runs "sh", a program of this machine, and not the image "{IMAGE}"'
+    assert (scene.events.reasons[-1], scene.events.messages[-1]) == ("Pulled", message)
 
 
 @pytest.mark.parametrize(
-    ("image", "fault"),
+    ("image", "error"),
     [
         ("/a:1", "invalid reference format"),
         ("Nginx", "invalid reference format: repository name (library/Nginx) must be lowercase"),
     ],
 )
-def test_invalid_image_name_is_never_pulled(tmp_path, image, fault):
+def test_invalid_image_name_is_never_pulled(tmp_path, image, error):
     scene = Scene(tmp_path)
     with pytest.raises(LaunchError) as caught:
         asyncio.run(scene.puller.ensure(make_pod(), image, "Always", PodSandboxConfig(), "c"))
     assert caught.value.reason == "InvalidImageName"
-    message = f'Failed to apply default image tag "{image}": couldn\'t parse image name "{image}": {fault}'
+    message = f'Failed to apply default image tag "{image}": couldn\'t parse image name "{image}": {error}'
     assert scene.events.messages == [message, "Error: InvalidImageName"]

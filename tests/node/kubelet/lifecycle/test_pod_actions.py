@@ -33,7 +33,7 @@ DEBUGGED = {"ephemeralContainers": [{"name": "e", "targetContainerName": "c"}]}
 SIDECAR = {"initContainers": [{"name": "side", "restartPolicy": "Always"}]}
 
 
-def told(plan: Plan) -> list[str]:
+def describe_plan(plan: Plan) -> list[str]:
     """The actions, in few words."""
     words = []
     for action in plan.actions:
@@ -151,7 +151,7 @@ def told(plan: Plan) -> list[str]:
 )  # fmt: skip
 def test_next_pod_actions_are_decided(pod, seen, stage, expected):
     plan = decide(pod, seen, PodFacts(now_s=NOW_S))
-    assert (plan.stage, told(plan), plan.is_finished) == (stage, expected, False)
+    assert (plan.stage, describe_plan(plan), plan.is_finished) == (stage, expected, False)
 
 
 @pytest.mark.parametrize("seen", [NOTHING, view(ended(), sandboxes=(sandbox(ready=False),))])
@@ -176,14 +176,14 @@ def test_an_unhealthy_container_is_killed(restart, why, expected):
 
 def test_container_killed_for_replacement_restarts_whatever_its_exit_code():
     facts = PodFacts(now_s=NOW_S, replaced={"c0"})
-    assert told(decide(make_pod(restart="OnFailure"), view(ended()), facts)) == ["start c 1"]
-    assert told(decide(make_pod(restart="Never"), view(ended()), facts)) == ["start c 1"]
+    assert describe_plan(decide(make_pod(restart="OnFailure"), view(ended()), facts)) == ["start c 1"]
+    assert describe_plan(decide(make_pod(restart="Never"), view(ended()), facts)) == ["start c 1"]
 
 
 def test_a_container_with_another_image_is_replaced():
     pod = make_pod(restart="Never")
     same = replace(running(), definition=definition(pod.spec.containers[0]))
-    assert told(decide(pod, view(same), PodFacts(now_s=NOW_S))) == []
+    assert describe_plan(decide(pod, view(same), PodFacts(now_s=NOW_S))) == []
     plan = decide(pod, view(replace(running(), definition="other")), PodFacts(now_s=NOW_S))
     assert plan.actions == (KillContainer("c0", "c", "Container c definition changed, will be restarted", "afresh"),)
 
@@ -209,11 +209,11 @@ def test_container_restart_policy_and_rules_override_those_of_the_pod(restart, o
     containers = [{"name": "c"} | own, {"name": "d"}]
     pod = make_pod(restart=restart, containers=containers)
     plan = decide(pod, view(ended(code=code), running("d")), PodFacts(now_s=NOW_S))
-    assert told(plan) == (["start c 1"] if expected else [])
+    assert describe_plan(plan) == (["start c 1"] if expected else [])
     inits = make_pod(restart=restart, initContainers=[{"name": "one"} | own])
     if code:
         plan = decide(inits, view(ended("one", code=code)), PodFacts(now_s=NOW_S))
-        assert told(plan) == (["start one 1"] if expected else ["stop sandbox s0"])
+        assert describe_plan(plan) == (["start one 1"] if expected else ["stop sandbox s0"])
 
 
 def test_a_sidecar_s_rule_restarts_all_containers_of_a_pod_that_has_ended():
@@ -221,18 +221,21 @@ def test_a_sidecar_s_rule_restarts_all_containers_of_a_pod_that_has_ended():
     pod = make_pod(restart="Never", initContainers=[{"name": "one"}, {"name": "side"} | own])
     cause, done = ended("side", code=9), ended("one")
     plan = decide(pod, view(running(), cause, done), PodFacts(now_s=NOW_S))
-    assert (plan.stage, told(plan)) == (Stage.RESTARTING, ["kill c0"])
+    assert (plan.stage, describe_plan(plan)) == (Stage.RESTARTING, ["kill c0"])
     seen = view(ended(code=137), cause, done)
     plan = decide(pod, seen, PodFacts(now_s=NOW_S))
-    assert (plan.stage, told(plan)) == (Stage.RESTARTING, ["remove c0", "remove one0", "remove side0"])
+    assert (plan.stage, describe_plan(plan)) == (Stage.RESTARTING, ["remove c0", "remove one0", "remove side0"])
     assert status_of(pod, seen)["phase"] == "Running"
 
 
 def test_restart_all_containers_rule_restarts_the_pod():
     own = {"restartPolicy": "Never", "restartPolicyRules": rules("RestartAllContainers", "In", 9)}
-    told_of = [{"name": "c", "restartCount": 4, "containerID": "x://c4", "ready": False, "image": "", "imageID": ""}]
+    reported = [{"name": "c", "restartCount": 4, "containerID": "x://c4", "ready": False, "image": "", "imageID": ""}]
     pod = make_pod(
-        restart="Never", containers=[{"name": "c"} | own, {"name": "d"}], status={"containerStatuses": told_of}, **INITS
+        restart="Never",
+        containers=[{"name": "c"} | own, {"name": "d"}],
+        status={"containerStatuses": reported},
+        **INITS,
     )
     cause, inits = ended(attempt=4, code=9), [ended("two"), ended("one")]
     situations = [
@@ -243,7 +246,7 @@ def test_restart_all_containers_rule_restarts_the_pod():
     ]
     for seen, stage, expected in situations:
         plan = decide(pod, seen, PodFacts(now_s=NOW_S))
-        assert (plan.stage, told(plan)) == (stage, expected)
+        assert (plan.stage, describe_plan(plan)) == (stage, expected)
 
 
 @pytest.mark.parametrize(
@@ -284,7 +287,7 @@ def test_a_sidecar_must_have_started_before_the_containers_do():
 def test_a_crashing_container_waits_for_its_delay():
     facts = PodFacts(now_s=NOW_S, crash_loops={"c": CrashLoop(20.0, 60.0)})
     assert decide(make_pod(), view(ended(at_s=90.0)), facts) == Plan(Stage.RUNNING, wake_at_s=110.0)
-    assert told(decide(make_pod(), view(ended(at_s=80.0)), facts)) == ["start c 1"]
+    assert describe_plan(decide(make_pod(), view(ended(at_s=80.0)), facts)) == ["start c 1"]
 
 
 def test_pod_is_stopped_at_its_active_deadline():
@@ -293,7 +296,7 @@ def test_pod_is_stopped_at_its_active_deadline():
     late = replace(facts, now_s=110.0)
     assert decide(pod, view(running()), late) == Plan(Stage.RUNNING, is_overdue=True)
     judged = replace(late, verdict=DEADLINE_EXCEEDED)
-    assert told(decide(pod, view(running()), judged)) == ["kill c0"]
+    assert describe_plan(decide(pod, view(running()), judged)) == ["kill c0"]
     assert decide(make_pod(restart="Never", activeDeadlineSeconds=60), view(ended()), late).stage is Stage.ENDED
 
 

@@ -25,10 +25,13 @@ def test_pod_uses_its_allocated_resources():
 
 @pytest.mark.parametrize(("pending", "expected"), [(True, "1"), (False, "2")])
 def test_restarted_kubelet_recovers_the_allocated_resources(pending, expected):
-    told = {"name": "c", "image": "", "imageID": "", "ready": True, "restartCount": 0}
-    told |= {"allocatedResources": {"cpu": "1"}, "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}}}
+    container_status = {"name": "c", "image": "", "imageID": "", "ready": True, "restartCount": 0}
+    container_status |= {
+        "allocatedResources": {"cpu": "1"},
+        "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}},
+    }
     conditions = [{"type": "PodResizePending", "status": "True"}] if pending else []
-    found = resizing.remembered(pod("2", status={"conditions": conditions, "containerStatuses": [told]}))
+    found = resizing.remembered(pod("2", status={"conditions": conditions, "containerStatuses": [container_status]}))
     assert found["c"].requests == {"cpu": expected}
 
 

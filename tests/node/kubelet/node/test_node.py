@@ -48,8 +48,8 @@ def test_status_that_differs_only_in_heartbeats_counts_as_unchanged():
 
 
 def test_node_status_lists_its_largest_images():
-    told = image_list(((f"i{number}:1",), number) for number in range(60))
-    assert (len(told), told[0], told[-1]["sizeBytes"]) == (50, {"names": ["i59:1"], "sizeBytes": 59}, 10)
+    images = image_list(((f"i{number}:1",), number) for number in range(60))
+    assert (len(images), images[0], images[-1]["sizeBytes"]) == (50, {"names": ["i59:1"], "sizeBytes": 59}, 10)
     assert len(image_list([([f"i:{number}" for number in range(9)], 1)])[0]["names"]) == 5
 
 

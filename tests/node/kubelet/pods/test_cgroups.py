@@ -115,11 +115,11 @@ def test_slices_are_created_and_removed_through_systemd(tmp_path, monkeypatch):
     made = PodCgroups(lambda: "systemd", list, tmp_path / "cgroup")
     made.set_up(pod(GUARANTEED))
     made.remove(pod(GUARANTEED))
-    told = [line.split() for line in (tmp_path / "told").read_text().splitlines()]
+    calls = [line.split() for line in (tmp_path / "told").read_text().splitlines()]
     slices = ("kubepods", "kubepods-burstable", "kubepods-besteffort")
     classes = [["set-property", "--runtime", f"{name}.slice"] for name in slices]
     own = "kubepods-podu1.slice"
-    assert told == [["set-property", "--runtime", own], *classes, ["stop", own], ["revert", own], *classes]
+    assert calls == [["set-property", "--runtime", own], *classes, ["stop", own], ["revert", own], *classes]
     program.write_text("#!/bin/sh\necho no >&2; exit 1")
     with pytest.raises(OSError, match="systemctl set-property: no"):
         made.set_up(pod(GUARANTEED))

@@ -27,8 +27,8 @@ def test_container_status_shows_resources_and_volume_mounts():
 
 
 def test_container_unknown_to_the_runtime_counts_as_terminated():
-    told = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": 2, "containerID": "x://1"}
-    pod = make_pod(status={"containerStatuses": [told | {"state": {"running": {}}}], "phase": "Running"})
+    reported = {"name": "c", "image": "i", "imageID": "", "ready": True, "restartCount": 2, "containerID": "x://1"}
+    pod = make_pod(status={"containerStatuses": [reported | {"state": {"running": {}}}], "phase": "Running"})
     status = status_of(pod, view())
     assert words(status).startswith("Running: ContainerCreating/137*")
     assert status["containerStatuses"][0]["restartCount"] == 2

@@ -21,7 +21,7 @@ def asked(home: Path, host: HostResources | None = None, **mount: object) -> Con
 
 
 @pytest.mark.parametrize(
-    ("mount", "told"),
+    ("mount", "expected"),
     [
         ({}, (0, False, False)),
         ({"mountPropagation": "HostToContainer"}, (1, False, False)),
@@ -29,9 +29,9 @@ def asked(home: Path, host: HostResources | None = None, **mount: object) -> Con
         ({"readOnly": True, "recursiveReadOnly": "Enabled"}, (0, True, True)),
     ],
 )
-def test_mounts_have_propagation_and_read_only_settings(tmp_path, mount, told):
+def test_mounts_have_propagation_and_read_only_settings(tmp_path, mount, expected):
     found = asked(tmp_path, **mount).mounts[0]
-    assert (found.propagation, found.readonly, found.recursive_read_only) == told
+    assert (found.propagation, found.readonly, found.recursive_read_only) == expected
 
 
 def test_container_config_has_its_oom_settings(tmp_path):

@@ -23,8 +23,8 @@ from tests.node.kubelet.factories import ended, make_pod, running, sandbox, view
 from tests.waiting import until
 
 
-class Told:
-    """What the API was told; it never answers."""
+class StatusRecorder:
+    """What was reported to the API; it never answers."""
 
     def __init__(self) -> None:
         self.statuses: list[dict[str, Any]] = []
@@ -74,7 +74,7 @@ async def without_messages(pod: Pod, view: PodView) -> PodView:
 
 
 def worker_of(
-    told: Told,
+    expected: StatusRecorder,
     runtime: Runtime,
     *,
     start: Callable[..., Awaitable[str]] | None = None,
@@ -106,29 +106,31 @@ def worker_of(
         clock=clock or SystemClock(),
         runtime_name=lambda: "minik8s",
         network_is_ready=lambda: True,
-        make_reporter=lambda pod: told,
+        make_reporter=lambda pod: expected,
         admit=nothing,  # type: ignore[arg-type]
         room=room,
     )
 
 
-@pytest.mark.parametrize("is_late", [False, True], ids=["while its volumes are released", "while the API is told"])
+@pytest.mark.parametrize(
+    "is_late", [False, True], ids=["while its volumes are released", "while its status is written"]
+)
 def test_recreated_pod_is_not_deleted_in_place_of_the_old_one(is_late: bool) -> None:
     async def main() -> None:
         async def release(uid: str) -> None:
             if not is_late:
                 worker.update(make_pod())
 
-        told = Told()
-        worker = worker_of(told, Runtime(PodView("u1")), release=release)
+        reports = StatusRecorder()
+        worker = worker_of(reports, Runtime(PodView("u1")), release=release)
         worker.update(make_pod(deleting=True))
         working = asyncio.ensure_future(worker.run())
         if is_late:
-            await until(lambda: told.is_deleted)
+            await until(lambda: reports.is_deleted)
             worker.update(make_pod())
         await until(working.done, within_s=10)
         assert worker.returned
-        assert told.is_deleted == is_late
+        assert reports.is_deleted == is_late
 
     asyncio.run(main())
 
@@ -144,9 +146,9 @@ def test_a_pod_that_is_deleted_while_a_container_starts_ends(*, is_forced: bool)
 
         started: list[str] = []
         runtime = Runtime(view())
-        told = Told()
-        told.run = nothing  # type: ignore[method-assign]
-        worker = worker_of(told, runtime, start=start)
+        reports = StatusRecorder()
+        reports.run = nothing  # type: ignore[method-assign]
+        worker = worker_of(reports, runtime, start=start)
         containers = [{"name": name, "image": "i"} for name in ("c", "d")]
         worker.update(make_pod(containers=containers))
         async with asyncio.timeout(10):
@@ -160,16 +162,16 @@ def test_a_pod_that_is_deleted_while_a_container_starts_ends(*, is_forced: bool)
 @pytest.mark.parametrize("finalizers", [[], ["example.com/wait"]])
 def test_the_short_lifecycle_reports_the_end_only_of_pods_with_finalizers(finalizers: list[str]) -> None:
     async def main() -> None:
-        told = Told()
-        told.run = nothing  # type: ignore[method-assign]
-        worker = worker_of(told, Runtime(view(running())), reports=ReportPolicy(is_short=True))
+        reports = StatusRecorder()
+        reports.run = nothing  # type: ignore[method-assign]
+        worker = worker_of(reports, Runtime(view(running())), reports=ReportPolicy(is_short=True))
         pod = make_pod(deleting=True)
         assert pod.metadata is not None
         worker.update(replace(pod, metadata=replace(pod.metadata, finalizers=finalizers)))
         async with asyncio.timeout(10):
             await worker.run()
-        assert told.is_deleted
-        assert bool(told.statuses) == bool(finalizers)
+        assert reports.is_deleted
+        assert bool(reports.statuses) == bool(finalizers)
 
     asyncio.run(main())
 
@@ -181,11 +183,11 @@ def test_wait_for_a_container_that_never_starts_is_reported(monkeypatch: pytest.
         async def start(pod: Pod, *_: Any, **__: Any) -> str:
             raise LaunchError("CreateContainerConfigError", "cannot read Secret s", is_passing=True)
 
-        told = Told()
-        worker = worker_of(told, Runtime(view(replace(running(), definition="another image"))), start=start)
+        reports = StatusRecorder()
+        worker = worker_of(reports, Runtime(view(replace(running(), definition="another image"))), start=start)
         worker.update(make_pod())
         working = asyncio.ensure_future(worker.run())
-        await until(lambda: told.statuses and not told.statuses[-1]["containerStatuses"][0]["ready"], within_s=10)
+        await until(lambda: reports.statuses and not reports.statuses[-1]["containerStatuses"][0]["ready"], within_s=10)
         working.cancel()
         await asyncio.wait([working])
 
@@ -205,17 +207,17 @@ def test_readiness_is_reported_while_the_containers_end() -> None:
         def readiness(status: dict[str, Any]) -> list[str]:
             return [one["status"] for one in status["conditions"] if one["type"] == "Ready"]
 
-        is_stopping, told, runtime = asyncio.Event(), Told(), Runtime(view(running()))
+        is_stopping, reports, runtime = asyncio.Event(), StatusRecorder(), Runtime(view(running()))
         runtime.stop_container = stop  # type: ignore[method-assign]
-        worker = worker_of(told, runtime, handlers=SimpleNamespace(probe=probe))
+        worker = worker_of(reports, runtime, handlers=SimpleNamespace(probe=probe))
         container = {"name": "c", "image": "i", "readinessProbe": {"failureThreshold": 1}}
         former = {"name": "c", "image": "i", "imageID": "", "containerID": "minik8s://c0", "restartCount": 0}
         status = {"containerStatuses": [former | {"ready": True, "started": True}]}
         worker.update(make_pod(containers=[container], status=status, deleting=True))
         working = asyncio.ensure_future(worker.run())
         await until(is_stopping.is_set, within_s=10)
-        assert readiness(told.statuses[0]) == ["True"]
-        await until(lambda: readiness(told.statuses[-1]) == ["False"], within_s=10)
+        assert readiness(reports.statuses[0]) == ["True"]
+        await until(lambda: readiness(reports.statuses[-1]) == ["False"], within_s=10)
         working.cancel()
         await asyncio.wait([working])
 
@@ -228,13 +230,13 @@ def test_container_restarted_with_all_others_reports_its_last_state() -> None:
             runtime.found = view(running(attempt=attempt))
             return runtime.found.containers[0].id
 
-        told, runtime = Told(), Runtime(view(ended(attempt=4, code=9)))
+        reports, runtime = StatusRecorder(), Runtime(view(ended(attempt=4, code=9)))
         rule = {"action": "RestartAllContainers", "exitCodes": {"operator": "In", "values": [9]}}
-        worker = worker_of(told, runtime, start=start)
+        worker = worker_of(reports, runtime, start=start)
         worker.update(make_pod(restart="Never", containers=[{"name": "c", "image": "i", "restartPolicyRules": [rule]}]))
         working = asyncio.ensure_future(worker.run())
-        await until(lambda: told.statuses and told.statuses[-1]["containerStatuses"][0]["ready"], within_s=10)
-        status = told.statuses[-1]["containerStatuses"][0]
+        await until(lambda: reports.statuses and reports.statuses[-1]["containerStatuses"][0]["ready"], within_s=10)
+        status = reports.statuses[-1]["containerStatuses"][0]
         assert (status["restartCount"], status["lastState"].get("terminated", {}).get("exitCode")) == (5, 9)
         working.cancel()
         await asyncio.wait([working])
@@ -255,16 +257,16 @@ def test_a_command_that_ends_at_once_is_never_called_ready() -> None:
             runtime.found, runtime.looks = view(replace(running(), started_at_s=SystemClock().now_s())), 0
             return "c0"
 
-        told, runtime = Told(), Watched(view())
-        worker = worker_of(told, runtime, start=start, reports=ReportPolicy(settling_s=1000.0))
+        reports, runtime = StatusRecorder(), Watched(view())
+        worker = worker_of(reports, runtime, start=start, reports=ReportPolicy(settling_s=1000.0))
         worker.update(make_pod(restart="Never"))
         working = asyncio.ensure_future(worker.run())
         await until(lambda: runtime.found.containers and runtime.looks, within_s=10)
         await asyncio.sleep(0)
         runtime.found = view(ended())
         worker.poke()
-        await until(lambda: told.statuses[-1]["phase"] == "Succeeded", within_s=10)
-        assert [status["phase"] for status in told.statuses if status["phase"] == "Running"] == []
+        await until(lambda: reports.statuses[-1]["phase"] == "Succeeded", within_s=10)
+        assert [status["phase"] for status in reports.statuses if status["phase"] == "Running"] == []
         working.cancel()
         await asyncio.wait([working])
 
@@ -278,15 +280,15 @@ def test_a_pod_that_has_completed_is_not_resized() -> None:
             return "Node didn't have enough resource: cpu"
 
         asked: list[Pod] = []
-        told = Told()
-        worker = worker_of(told, Runtime(view(ended())), room=room)
+        reports = StatusRecorder()
+        worker = worker_of(reports, Runtime(view(ended())), room=room)
         container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": "2"}}}
         former = {"name": "c", "image": "i", "imageID": "", "ready": False, "restartCount": 0}
         former |= {"containerID": "minik8s://c0", "allocatedResources": {"cpu": "1"}, "resources": {}}
         status = {"conditions": [{"type": "PodResizePending", "status": "True"}], "containerStatuses": [former]}
         worker.update(make_pod(restart="Never", containers=[container], status=status))
         working = asyncio.ensure_future(worker.run())
-        await until(lambda: told.statuses and told.statuses[-1]["phase"] == "Succeeded", within_s=10)
+        await until(lambda: reports.statuses and reports.statuses[-1]["phase"] == "Succeeded", within_s=10)
         assert not asked
         working.cancel()
         await asyncio.wait([working])
@@ -296,17 +298,17 @@ def test_a_pod_that_has_completed_is_not_resized() -> None:
 
 def test_an_outdated_state_from_the_api_does_not_change_transition_times() -> None:
     async def main() -> None:
-        told, clock = Told(), HandClock()
-        worker = worker_of(told, Runtime(view(running())), clock=clock)
+        reports, clock = StatusRecorder(), HandClock()
+        worker = worker_of(reports, Runtime(view(running())), clock=clock)
         worker.update(make_pod())
         working = asyncio.ensure_future(worker.run())
-        await until(lambda: told.statuses)
+        await until(lambda: reports.statuses)
         clock.at_s += 5
         unready = {"phase": "Pending", "conditions": [{"type": "Ready", "status": "False"}]}
         worker.update(make_pod(status=unready))
         worker.poke()
-        await until(lambda: len(told.statuses) > 1)
-        assert told.statuses[0]["conditions"] == told.statuses[-1]["conditions"]
+        await until(lambda: len(reports.statuses) > 1)
+        assert reports.statuses[0]["conditions"] == reports.statuses[-1]["conditions"]
         working.cancel()
         await asyncio.wait([working])
 
@@ -322,12 +324,12 @@ def test_the_status_that_the_api_has_from_the_worker_does_not_wake_it() -> None:
             return await super().pod(uid)
 
     async def main() -> None:
-        told, runtime = Told(), Watched(view(running()))
-        worker = worker_of(told, runtime)
+        reports, runtime = StatusRecorder(), Watched(view(running()))
+        worker = worker_of(reports, runtime)
         worker.update(make_pod())
         working = asyncio.ensure_future(worker.run())
-        await until(lambda: told.statuses)
-        conditions = [{"type": each["type"], "status": each["status"]} for each in told.statuses[0]["conditions"]]
+        await until(lambda: reports.statuses)
+        conditions = [{"type": each["type"], "status": each["status"]} for each in reports.statuses[0]["conditions"]]
         for status, looks in (("True", 1), ("False", 2)):
             shown = [each | ({"status": status} if each["type"] == "Ready" else {}) for each in conditions]
             worker.update(make_pod(status={"phase": "Running", "conditions": shown}))
@@ -342,12 +344,12 @@ def test_the_status_that_the_api_has_from_the_worker_does_not_wake_it() -> None:
 
 def test_a_deleted_pod_s_end_is_reported_once() -> None:
     async def main() -> None:
-        told, runtime = Told(), Runtime(view(running()))
-        told.run = nothing  # type: ignore[method-assign]
-        worker = worker_of(told, runtime)
+        reports, runtime = StatusRecorder(), Runtime(view(running()))
+        reports.run = nothing  # type: ignore[method-assign]
+        worker = worker_of(reports, runtime)
         worker.update(make_pod(deleting=True))
         await asyncio.wait_for(worker.run(), 10)
-        assert [status["phase"] for status in told.statuses] == ["Running", "Failed"]
-        assert told.is_deleted
+        assert [status["phase"] for status in reports.statuses] == ["Running", "Failed"]
+        assert reports.is_deleted
 
     asyncio.run(main())

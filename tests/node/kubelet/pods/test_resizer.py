@@ -17,16 +17,16 @@ SEEN = view(running())
 
 
 class Runtime(CriClient):
-    """Its container uses 100 MiB. `fault` is what it says to a new limit."""
+    """Its container uses 100 MiB. `error` is what it says to a new limit."""
 
     def __init__(self) -> None:
         super().__init__("unix:///nonesuch")
-        self.fault: CriError | None = None
+        self.error: CriError | None = None
         self.quotas: list[int] = []
 
     async def update_container(self, container_id, resources):
-        if self.fault:
-            raise self.fault
+        if self.error:
+            raise self.error
         self.quotas.append(resources.cpu_quota)
 
     async def memory_bytes(self, container_id):
@@ -160,10 +160,10 @@ def test_failed_runtime_resize_is_reported_and_retried():
         assert "below current usage" in scene.resizer.progress[0].message
         assert scene.resizer.retry_at_s > 0
         granted = await scene.change(pod("2"))
-        scene.runtime.fault = CriError("UNKNOWN", "cannot")
+        scene.runtime.error = CriError("UNKNOWN", "cannot")
         await scene.give(granted)
         assert scene.resizer.progress[0].message == "cannot"
-        scene.runtime.fault = CriError("UNIMPLEMENTED", "there are no limits")
+        scene.runtime.error = CriError("UNIMPLEMENTED", "there are no limits")
         await scene.give(granted)
         assert scene.conditions == []
 
@@ -173,12 +173,19 @@ def test_failed_runtime_resize_is_reported_and_retried():
 def test_restarted_kubelet_starts_from_the_status_in_the_api():
     async def main() -> None:
         scene = Scene()
-        told = {"name": "c", "image": "", "imageID": "", "ready": True, "restartCount": 0, "containerID": "x://c0"}
-        told |= {"resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}
+        container_status = {
+            "name": "c",
+            "image": "",
+            "imageID": "",
+            "ready": True,
+            "restartCount": 0,
+            "containerID": "x://c0",
+        }
+        container_status |= {"resources": {"limits": {"cpu": "1", "memory": "1Gi"}}}
         asked = make_pod(containers=[{"name": "c", "resources": {"limits": {"cpu": "2", "memory": "1Gi"}}}])
         known = make_pod(
             containers=[{"name": "c", "resources": {"limits": {"cpu": "2", "memory": "1Gi"}}}],
-            status={"containerStatuses": [told]},
+            status={"containerStatuses": [container_status]},
         )
         await scene.change(known)
         wanted = resizing.having(asked, asked.spec.containers[0])

@@ -151,8 +151,8 @@ def test_conditions_of_a_resize_are_there_while_they_hold():
     going = ResizeProgress("PodResizeInProgress", 7)
     known = {"conditions": [{"type": "PodResizePending", "status": "True"}]}
     conditions = status_of(make_pod(status=known), view(running()), resizes=[going])["conditions"]
-    told, gone = conditions[-2:]
-    assert (told["type"], told["status"], told["observedGeneration"]) == ("PodResizeInProgress", "True", 7)
+    reported, gone = conditions[-2:]
+    assert (reported["type"], reported["status"], reported["observedGeneration"]) == ("PodResizeInProgress", "True", 7)
     assert gone == {"type": "PodResizePending", "$patch": "delete"}
 
 
@@ -166,11 +166,11 @@ def test_a_pod_whose_containers_have_policies_of_their_own_ends_as_they_do():
 
 def test_disruption_condition_is_set_once_the_pod_has_failed():
     verdict = PodRejection("Evicted", "The node was low on resource: memory.", is_disruption=True)
-    told = [
+    reported = [
         "DisruptionTarget" in {one["type"] for one in status_of(make_pod(), seen, verdict=verdict)["conditions"]}
         for seen in (view(running()), view(ended(code=137), sandboxes=LOST))
     ]
-    assert told == [False, True]
+    assert reported == [False, True]
 
 
 @pytest.mark.parametrize(

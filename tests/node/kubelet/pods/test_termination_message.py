@@ -12,7 +12,9 @@ PATH = "/dev/termination-log"
 STAMP = "2026-01-01T00:00:01.000000000Z"
 
 
-def told(home: Path, *attempts, policy: str = "File", count: int = 1, written: str | None = None, lines=()) -> str:
+def message_of(
+    home: Path, *attempts, policy: str = "File", count: int = 1, written: str | None = None, lines=()
+) -> str:
     """The message of the first of `attempts`, at a pod of `count` containers."""
     names = ["c", *(f"other{number}" for number in range(1, count))]
     containers = [{"name": name, "terminationMessagePath": PATH, "terminationMessagePolicy": policy} for name in names]
@@ -51,7 +53,7 @@ FALLBACK = {"policy": "FallbackToLogsOnError", "lines": ("one", "two")}
     ],
 )
 def test_termination_message_comes_from_the_file_or_the_end_of_the_log(tmp_path, attempt, more, expected):
-    assert told(tmp_path, attempt, **more) == expected
+    assert message_of(tmp_path, attempt, **more) == expected
 
 
 def test_each_attempt_has_a_file_of_its_own_until_it_is_shown_no_more(tmp_path):

@@ -26,7 +26,7 @@ class FakeRegistry:
         self.challenge = 'Bearer realm="{}",service="here",scope="repository:a:pull"'  # with the URL of tokens
         self.first: list[web.Response] = []  # answers before all others
         self.tokens_at = ""  # another URL, to which who wants one is redirected
-        self.told_digest: str | None = None  # for tags, in place of the right one
+        self.sent_digest: str | None = None  # for tags, in place of the right one
         self.host = ""
 
     def put(self, tag: str, manifest: bytes, blobs: dict[str, bytes]) -> None:
@@ -45,8 +45,8 @@ class FakeRegistry:
         if data is None:
             return web.Response(status=404)
         if request.method == "HEAD":
-            told = digest(data) if self.told_digest is None else self.told_digest
-            return web.Response(headers={"Docker-Content-Digest": told} if told else {})
+            sent_digest = digest(data) if self.sent_digest is None else self.sent_digest
+            return web.Response(headers={"Docker-Content-Digest": sent_digest} if sent_digest else {})
         if kind == "blobs" and self.misbehave and (answer := await self.misbehave(request, data)):
             return answer
         start = request.http_range.start or 0

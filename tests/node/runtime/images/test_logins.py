@@ -79,9 +79,9 @@ def test_credential_helpers_are_called_with_the_docker_login_address(find, helpe
 def test_a_helper_that_is_missing_or_broken_hides_no_other_login(find, tmp_path):
     (tmp_path / "docker-credential-broken").write_text("#!/bin/sh\necho no keychain; exit 1\n")
     (tmp_path / "docker-credential-broken").chmod(0o755)
-    for name, fault in (("gone", "executable file not found in $PATH"), ("broken", "no keychain")):
+    for name, error in (("gone", "executable file not found in $PATH"), ("broken", "no keychain")):
         config = {"credsStore": name}
-        assert find("a.example/x", config).fault == f"docker-credential-{name}: {fault}"
+        assert find("a.example/x", config).error == f"docker-credential-{name}: {error}"
         assert find("a.example/x", config, {"auths": {"a.example": {"auth": encoded("me:p")}}}).username == "me"
 
 
@@ -91,7 +91,7 @@ def test_files_that_cannot_be_read_are_no_login(find, config):
 
 
 def test_unreadable_login_is_reported(find):
-    assert "it is not NAME:PASSWORD" in find("a.example/x", {"auths": {"a.example": {"auth": encoded("me")}}}).fault
+    assert "it is not NAME:PASSWORD" in find("a.example/x", {"auths": {"a.example": {"auth": encoded("me")}}}).error
 
 
 def test_docker_hub_has_several_names():

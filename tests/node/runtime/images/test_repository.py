@@ -34,13 +34,13 @@ def store_in(home: Path, name: str, settings: str, **mirrors: list[str]) -> Imag
     return ImageStore(home / "store", Registries(mirrors, directories=(home / "certs.d",)))
 
 
-@pytest.mark.parametrize("told", ["", "../../outside", f"sha512:{'a' * 128}"])
-def test_manifest_is_fetched_if_the_registry_sends_no_usable_digest(tmp_path, told):
+@pytest.mark.parametrize("reported", ["", "../../outside", f"sha512:{'a' * 128}"])
+def test_manifest_is_fetched_if_the_registry_sends_no_usable_digest(tmp_path, reported):
     async def scenario() -> None:
         async with fake_registry() as registry:
             manifest, blobs = image([LAYER])
             registry.put("1", manifest, blobs)
-            registry.told_digest = told
+            registry.sent_digest = reported
             pulled = await ImageStore(tmp_path).pull(f"{registry.host}/a:1")
             assert pulled.repo_digests == (f"{registry.host}/a@{digest(manifest)}",)
             assert (registry.requests["1"], registry.requests[digest(manifest)]) == (1, 0)
@@ -144,13 +144,13 @@ def test_a_mirror_that_may_not_resolve_is_asked_for_digests_alone(tmp_path):
 def test_a_redirect_to_another_server_takes_no_password_along(tmp_path):
     async def scenario() -> None:
         async with fake_registry() as registry, fake_registry() as blobs:
-            told = []
+            reported = []
 
             async def redirect(request: web.Request, data: bytes) -> web.StreamResponse:
                 return web.Response(status=307, headers={"Location": f"http://{blobs.host}{request.path}?signed=1"})
 
             async def note(request: web.Request, data: bytes) -> None:
-                told.append(request.headers.get("Authorization"))
+                reported.append(request.headers.get("Authorization"))
 
             registry.token = "secret"
             registry.misbehave, blobs.misbehave = redirect, note
@@ -158,7 +158,7 @@ def test_a_redirect_to_another_server_takes_no_password_along(tmp_path):
             registry.put("1", manifest, found)
             blobs.put("1", manifest, found)
             await ImageStore(tmp_path).pull(f"{registry.host}/a:1", RegistryCredentials("name", "password"))
-            assert told == [None, None]
+            assert reported == [None, None]
 
     run(scenario)
 

@@ -172,11 +172,11 @@ def event_limits(document: Any) -> tuple[Limit, ...]:
     """Reads the configuration of EventRateLimit, which is required. Raises ValueError with upstream's message."""
     entries = None if document is None else check_kind(document, _EVENT_LIMITS).get("limits")
     limits: Sequence[_Limit] = convert(entries or (), tuple[_Limit, ...], "limits")
-    faults = [] if limits else [validation_causes.invalid("limits", entries, "must not be empty")]
+    errors = [] if limits else [validation_causes.invalid("limits", entries, "must not be empty")]
     for index, limit in enumerate(limits):
-        faults += _faults(f"limits[{index}]", limit)
-    if faults:
-        messages = [f"{fault.field}: {fault.message}" for fault in faults]
+        errors += _faults(f"limits[{index}]", limit)
+    if errors:
+        messages = [f"{error.field}: {error.message}" for error in errors]
         raise ValueError(messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]")
     return tuple(Limit(each.type, each.qps, each.burst, each.cacheSize or BUCKETS_MAX) for each in limits)
 
@@ -223,10 +223,10 @@ def tolerations(document: Any) -> TolerationRules:
     defaults, allowed = (
         documents(convert(config.get(name) or [], list[Toleration], name)) for name in ("default", "whitelist")
     )
-    faults = validate_tolerations(defaults, "podtolerationrestriction.default")
-    faults += validate_tolerations(allowed, "podtolerationrestriction.whitelist")
-    if faults:
-        raise ValueError(f"invalid config: [{', '.join(f'{fault.field}: {fault.message}' for fault in faults)}]")
+    errors = validate_tolerations(defaults, "podtolerationrestriction.default")
+    errors += validate_tolerations(allowed, "podtolerationrestriction.whitelist")
+    if errors:
+        raise ValueError(f"invalid config: [{', '.join(f'{error.field}: {error.message}' for error in errors)}]")
     return TolerationRules(tuple(defaults), tuple(allowed))
 
 
@@ -251,13 +251,13 @@ def image_policy(document: Any, webhook: Callable[..., WebhookConfig]) -> ImageP
     return ImagePolicyConfig(webhook_config, policy.defaultAllow)
 
 
-def _exempt(field: str, names: Sequence[str] | None, fault: Callable[[str], str | None]) -> tuple[str, ...]:
+def _exempt(field: str, names: Sequence[str] | None, error: Callable[[str], str | None]) -> tuple[str, ...]:
     """Checks the names in a list of exemptions. Raises ValueError with upstream's message."""
     for at, name in enumerate(names or ()):
         place = f"exemptions.{field}[{at}]"
         wrong = (
             validation_causes.invalid(place, name, why)
-            if (why := fault(name))
+            if (why := error(name))
             else validation_causes.duplicate(place, name)
         )
         if why or name in (names or ())[:at]:

@@ -76,17 +76,17 @@ class EscalationCheck(AdmissionPlugin):
         self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes
     ) -> tuple[list[ParsedPolicyRule], list[str]] | None:
         self._policy.catch_up()
-        held, faults = self._policy.rules_for(_user(write), write.namespace)
+        held, problems = self._policy.rules_for(_user(write), write.namespace)
         lacking = rules.missing(held, granted)
-        return (lacking, faults) if lacking else None
+        return (lacking, problems) if lacking else None
 
     def _confirm(self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes) -> None:
         if missing := self._missing(granted, write):
-            lacking, faults = missing
+            lacking, problems = missing
             lines = "\n".join(sorted(str(rule) for rule in rules.compact(lacking)))
             who = f'user "{write.user_name}" (groups={go_list(write.groups)})'
             why = f"{who} is attempting to grant RBAC permissions not currently held:\n{lines}"
-            raise write.refuse(f"{why}; resolution errors: [{', '.join(faults)}]" if faults else why)
+            raise write.refuse(f"{why}; resolution errors: [{', '.join(problems)}]" if problems else why)
 
 
 def _user(write: AdmissionAttributes) -> User:

@@ -36,8 +36,8 @@ class LimitRanger(AdmissionPlugin):
             for item in limits.get("spec", {}).get("limits", ()):
                 old = attributes.old or {}
                 messages += _pod_faults(item, document, old) if is_pod else _claim_faults(item, document, old)
-            if faults := list(dict.fromkeys(messages)):
-                raise attributes.refuse(faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]")
+            if errors := list(dict.fromkeys(messages)):
+                raise attributes.refuse(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
 
 
 def _fill_in(pod: Document, limits: Document) -> None:
@@ -65,11 +65,11 @@ def _fill_in(pod: Document, limits: Document) -> None:
 def _pod_faults(item: Document, pod: Document, old: Document) -> list[str]:
     spec, before = pod.get("spec", {}), old.get("spec", {})
     rules: list[tuple[str, _Rule]] = [("min", _below), ("max", _above), ("maxLimitRequestRatio", _too_steep)]
-    faults: list[str] = []
+    errors: list[str] = []
     if item.get("type") == "Pod":
         amounts = [pod_amounts(spec, part) for part in ("requests", "limits")]
         was = [pod_amounts(before, part) for part in ("requests", "limits")] if before else None
-        faults += _faults(item, rules, amounts, was)
+        errors += _faults(item, rules, amounts, was)
     if item.get("type") == "Container":
         for part in ("containers", "initContainers"):
             old_containers = {each.get("name"): each for each in before.get(part, ())}
@@ -79,8 +79,8 @@ def _pod_faults(item: Document, pod: Document, old: Document) -> list[str]:
                     if container.get("name") in old_containers
                     else None
                 )
-                faults += _faults(item, rules, _resources(container), was)
-    return faults
+                errors += _faults(item, rules, _resources(container), was)
+    return errors
 
 
 def _claim_faults(item: Document, claim: Document, old: Document) -> list[str]:
@@ -104,7 +104,7 @@ def _faults(
         for name, bound in sorted(item.get(part, {}).items()):
             if was is None or any(now.get(name) != before.get(name) for now, before in zip(amounts, was, strict=True)):
                 messages.append(rule(item["type"], name, bound, *amounts))
-    return [fault for fault in messages if fault]
+    return [error for error in messages if error]
 
 
 def _below(kind: str, name: str, bound: str, requests: Mapping[str, str], limits: Mapping[str, str]) -> str:

@@ -60,11 +60,11 @@ def _labels(text: str) -> dict[str, str]:
         if len(pair) != 2:
             raise StatusError("", f"invalid selector: [{' '.join(pair)}]", code=500)
         key, value = (part.strip() for part in pair)
-        for place, content, faults in (
+        for place, content, errors in (
             ("<nil>", key, label_key_faults(key)),
             (f"[{key}]", value, label_value_faults(value)),
         ):
-            if faults:
-                raise StatusError("", f'{place}: Invalid value: "{content}": {"; ".join(faults)}', code=500)
+            if errors:
+                raise StatusError("", f'{place}: Invalid value: "{content}": {"; ".join(errors)}', code=500)
         labels[key] = value
     return labels

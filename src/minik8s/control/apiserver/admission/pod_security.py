@@ -119,14 +119,14 @@ class PodSecurity(AdmissionPlugin):
             attributes.warn(f'would violate PodSecurity "{standards["warn"]}": {_details(findings)}')
 
     async def _namespace(self, document: Document, attributes: AdmissionAttributes) -> None:
-        standards, faults = self._standards(document)
+        standards, problems = self._standards(document)
         if attributes.old is None:
-            if faults:
-                raise errors.invalid("Namespace", "", attributes.name, faults)
+            if problems:
+                raise errors.invalid("Namespace", "", attributes.name, problems)
             return
-        before, old_faults = self._standards(attributes.old)
-        if faults and faults != old_faults:
-            raise errors.invalid("Namespace", "", attributes.name, faults)
+        before, old_errors = self._standards(attributes.old)
+        if problems and problems != old_errors:
+            raise errors.invalid("Namespace", "", attributes.name, problems)
         new, old = standards["enforce"], before["enforce"]
         is_relaxed = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new == old or is_relaxed or attributes.name in self._config.exempt_namespaces:
@@ -170,22 +170,22 @@ class PodSecurity(AdmissionPlugin):
     def _standards(self, namespace: Document) -> tuple[dict[str, Standard], list[Cause]]:
         """Returns the levels of a namespace by mode, and the errors in its labels. As upstream's PolicyToEvaluate."""
         labels = namespace["metadata"].get("labels") or {}
-        standards, faults = {}, []
+        standards, problems = {}, []
         for mode in _MODES:
             default = self._config.defaults.get(mode, Standard())
             level = labels.get(f"{PREFIX}{mode}", default.level)
             version = labels.get(f"{PREFIX}{mode}-version", default.version)
             if level not in LEVELS:
                 why = f"must be one of {', '.join(LEVELS)}"
-                faults.append(invalid(f"metadata.labels[{PREFIX}{mode}]", level, why))
+                problems.append(invalid(f"metadata.labels[{PREFIX}{mode}]", level, why))
                 # An invalid level is enforced as the strictest one, but causes no warnings and audit entries.
                 level = "restricted" if mode == "enforce" else "privileged"
             if not is_version(version):
                 why = 'must be "latest" or "v1.x"'
-                faults.append(invalid(f"metadata.labels[{PREFIX}{mode}-version]", version, why))
+                problems.append(invalid(f"metadata.labels[{PREFIX}{mode}-version]", version, why))
                 version = "latest"
             standards[mode] = Standard(level, version)
-        return standards, faults
+        return standards, problems
 
 
 def is_version(text: str) -> bool:

@@ -203,13 +203,13 @@ def selinux(minor: int) -> Run:
     """Pods must use SELinux types for containers, and must not set the SELinux user or role."""
     allowed = {"", *(name for since, names in SELINUX_TYPES.items() if since <= minor for name in names.split())}
 
-    def faults(context: Spec) -> list[str]:
+    def errors(context: Spec) -> list[str]:
         options = context.get("seLinuxOptions") or {}
         set_fields = [field for field in ("user", "role") if options.get(field)]
         return set_fields + ([] if options.get("type", "") in allowed else [options["type"]])
 
     def run(annotations: Mapping[str, str], spec: Spec) -> Finding:
-        if not (setters := _setters(spec, lambda context: bool(faults(context)))):
+        if not (setters := _setters(spec, lambda context: bool(errors(context)))):
             return None
         contexts = [_context(spec), *map(_context, _containers(spec))]
         options = [context.get("seLinuxOptions") or {} for context in contexts]

@@ -157,10 +157,10 @@ class ApiServiceController:
 
     async def _check(self, remote: RemoteApi) -> bool:
         """Checks one aggregated API server and writes the result. Returns whether it is available."""
-        fault = None if self._aggregator.has_stand_in(remote) else await self._service_fault(remote)
+        problem = None if self._aggregator.has_stand_in(remote) else await self._service_fault(remote)
         version = RemoteVersion(remote.group, remote.version, None)
         verdict = "all checks passed"
-        if fault is None:
+        if problem is None:
             try:
                 resources = await self._discover(remote)
                 version = replace(version, resources=resources, openapi_url=await self._find_openapi(remote))
@@ -169,15 +169,15 @@ class ApiServiceController:
                 verdict = f"not checked: {error}"
             except _FAILURES as error:
                 where = f"https://{remote.service.get('name')}.{remote.service.get('namespace')}.svc{remote.path}"
-                fault = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
+                problem = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
         self._remotes.put(remote.name, version)
         if not remote.is_declared:
-            return fault is None
-        if fault:
-            await self._set_available(remote.name, "False", *fault)
+            return problem is None
+        if problem:
+            await self._set_available(remote.name, "False", *problem)
         else:
             await self._set_available(remote.name, "True", "Passed", verdict)
-        return fault is None
+        return problem is None
 
     async def _service_fault(self, remote: RemoteApi) -> tuple[str, str] | None:
         return service_fault(

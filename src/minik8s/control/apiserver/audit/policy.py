@@ -179,8 +179,8 @@ def _rule(rule: _GivenRule, where: str, omit_stages: frozenset[str], omit_manage
     if level is None:
         raise ValueError(f"{where}.level: Unsupported value: {rule.level!r}: one of {', '.join(_LEVELS)}")
     for each in rule.resources:
-        if each.group not in ("", "*") and (faults := dns_subdomain_faults(each.group)):
-            raise ValueError(f"{where}.resources.group: Invalid value: {each.group!r}: {','.join(faults)}")
+        if each.group not in ("", "*") and (errors := dns_subdomain_faults(each.group)):
+            raise ValueError(f"{where}.resources.group: Invalid value: {each.group!r}: {','.join(errors)}")
         if each.resourceNames and not each.resources:
             raise ValueError(f"{where}.resources.resourceNames: using resourceNames requires at least one resource")
     for path in rule.nonResourceURLs:

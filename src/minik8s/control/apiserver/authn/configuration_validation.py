@@ -112,13 +112,13 @@ class _Authenticator:
         if mapping.claim and mapping.expression:
             yield invalid(path, "", _BOTH)
         elif mapping.expression:
-            faults, claims = _expression(mapping.expression, f"{path}.expression")
+            errors, claims = _expression(mapping.expression, f"{path}.expression")
             if mapping.prefix is not None:
-                faults.insert(
+                errors.insert(
                     0, invalid(f"{path}.prefix", mapping.prefix, "may not be specified when expression is set")
                 )
-            yield from faults
-            if is_required and not faults:  # An email address only matters as the user's name.
+            yield from errors
+            if is_required and not errors:  # An email address only matters as the user's name.
                 self._uses_email |= "email" in claims
                 self._uses_email_verified |= "email_verified" in claims
         elif mapping.claim:
@@ -144,9 +144,9 @@ class _Authenticator:
             yield from self._claims_expression(extra.valueExpression, f"{path}.valueExpression")
 
     def _claims_expression(self, expression: str, path: str, *, is_condition: bool = False) -> list[Cause]:
-        faults, claims = _expression(expression, path, is_condition=is_condition)
+        errors, claims = _expression(expression, path, is_condition=is_condition)
         self._uses_email_verified |= "email_verified" in claims
-        return faults
+        return errors
 
 
 def _issuer_faults(issuer: Issuer, path: str, disallowed_issuers: Collection[str]) -> Iterator[Cause]:

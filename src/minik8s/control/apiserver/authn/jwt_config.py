@@ -99,9 +99,9 @@ def _validate(
 ) -> None:
     """Raises ValueError with all errors. `names` maps prefixes of field paths to the names in messages."""
     messages = []
-    for fault in faults_of(config, disallowed_issuers):
-        field = next((name for path, name in names.items() if fault.field.startswith(path)), fault.field)
-        messages.append(f"{field}: {fault.message}")
+    for error in faults_of(config, disallowed_issuers):
+        field = next((name for path, name in names.items() if error.field.startswith(path)), error.field)
+        messages.append(f"{field}: {error.message}")
     if messages:
         raise ValueError(messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]")
 

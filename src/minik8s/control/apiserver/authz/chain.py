@@ -45,7 +45,7 @@ class AuthorizerChain:
         """Returns the decision about a request."""
         if MASTERS in intent.user.groups:
             return _ALLOW
-        reasons, faults = [], []
+        reasons, errors = [], []
         for authorizer in self._authorizers:
             verdict = await authorizer.authorize(intent)
             if verdict.decision is not Decision.NO_OPINION:
@@ -53,24 +53,24 @@ class AuthorizerChain:
             if verdict.reason:
                 reasons.append(verdict.reason)
             if verdict.error:
-                faults.append(verdict.error)
+                errors.append(verdict.error)
         return (
-            AuthorizationResult(Decision.NO_OPINION, ", ".join(reasons), ", ".join(faults))
-            if reasons or faults
+            AuthorizationResult(Decision.NO_OPINION, ", ".join(reasons), ", ".join(errors))
+            if reasons or errors
             else NO_OPINION
         )
 
     async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
         """Returns (known rules of a user in a namespace, errors, whether the list is complete)."""
         rules: list[ParsedPolicyRule] = []
-        faults: list[str] = []
+        errors: list[str] = []
         is_complete = True
         for authorizer in self._authorizers:
             more, why, is_all = await authorizer.rules_for(user, namespace)
             rules += more
-            faults += why
+            errors += why
             is_complete = is_complete and is_all
-        return rules, faults, is_complete
+        return rules, errors, is_complete
 
     async def close(self) -> None:
         """Closes the authorizers."""

@@ -114,14 +114,14 @@ class RbacPolicy:
     def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str]]:
         """Returns all rules of a user in a namespace, and the errors in the bindings."""
         user_rules: list[ParsedPolicyRule] = []
-        faults = []
+        errors = []
         for grant in self.grants(user, namespace):
             role = self._roles.get(grant.role)
             if role is None:
-                faults.append(role_not_found(*grant.role))
+                errors.append(role_not_found(*grant.role))
             else:
                 user_rules += role
-        return user_rules, faults
+        return user_rules, errors
 
     def _set_role(self, after: CachedObject | None, before: CachedObject | None) -> None:
         if after is None:
@@ -173,16 +173,16 @@ class RbacAuthorizer:
         if not policy.is_read:
             return AuthorizationResult(Decision.NO_OPINION, error=NOT_READ)
         policy.catch_up()
-        faults = []
+        errors = []
         for grant in policy.grants(intent.user, intent.namespace):
             role = policy.role(*grant.role)
             if role is None:
-                faults.append(role_not_found(*grant.role))
+                errors.append(role_not_found(*grant.role))
                 continue
             for rule in role:
                 if rule.allows(intent):
                     return AuthorizationResult(Decision.ALLOW, grant.reason)
-        return AuthorizationResult(Decision.NO_OPINION, f"RBAC: {aggregate(faults)}") if faults else NO_OPINION
+        return AuthorizationResult(Decision.NO_OPINION, f"RBAC: {aggregate(errors)}") if errors else NO_OPINION
 
     async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
         """Returns all rules of a user in a namespace, and errors for missing roles."""

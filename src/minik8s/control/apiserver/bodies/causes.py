@@ -41,7 +41,7 @@ def too_many(path: str, count: int, count_max: int) -> Cause:
 
 def each_invalid(path: str, value: Any, faults: Iterable[str]) -> list[Cause]:
     """Returns one cause for each error in a value."""
-    return [invalid(path, value, fault) for fault in faults]
+    return [invalid(path, value, error) for error in faults]
 
 
 def immutable(path: str, new: Any, old: Any) -> list[Cause]:

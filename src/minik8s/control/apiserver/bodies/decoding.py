@@ -38,7 +38,7 @@ def decode(body: bytes, content_type: str, resource: Resource, field_validation:
     """
     read = _read(body, content_type, resource.kind)
     return _checked(
-        read.tree, resource, field_validation, is_plain=read.is_plain, has_nulls=b"null" in body, faults=read.faults
+        read.tree, resource, field_validation, is_plain=read.is_plain, has_nulls=b"null" in body, errors=read.errors
     )
 
 
@@ -61,7 +61,7 @@ def check_own(
     `faults` has errors that strict decoding has already found. `refuse` creates the error for an invalid document.
     """
     return _checked(
-        document, resource, field_validation, is_plain=True, has_nulls=has_nulls, faults=faults, refuse=refuse
+        document, resource, field_validation, is_plain=True, has_nulls=has_nulls, errors=faults, refuse=refuse
     )
 
 
@@ -82,7 +82,7 @@ class _Read(msgspec.Struct, frozen=True):
 
     tree: Document
     is_plain: bool = True
-    faults: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
 
 
 def _read(body: bytes, content_type: str, kind: str) -> _Read:
@@ -90,7 +90,7 @@ def _read(body: bytes, content_type: str, kind: str) -> _Read:
     is_json = media_type in JSON_TYPES
     if not is_json and media_type not in YAML_TYPES:
         raise unsupported_media_type()
-    faults: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
     try:
         if is_json:
             tree, has_repeated = json_text.load(body)
@@ -98,7 +98,7 @@ def _read(body: bytes, content_type: str, kind: str) -> _Read:
             from minik8s.api.encoding import yaml_body
 
             tree, has_repeated = yaml_body.load(body, is_first=True), False
-            faults = yaml_body.repeated(tree)
+            errors = yaml_body.repeated(tree)
         if body.count(b"{") + body.count(b"[") > DEPTH_MAX and depth_exceeds(tree, DEPTH_MAX):
             raise RecursionError
     except RecursionError:
@@ -110,7 +110,7 @@ def _read(body: bytes, content_type: str, kind: str) -> _Read:
     if not isinstance(tree, dict):
         why = f"json: cannot unmarshal {json_text.type_of(tree)} into Go value of type {_GO_TYPE_META}"
         raise _unrecognized(body, kind, f"{_PARSE_FAILED}: {why}")
-    return _Read(tree, is_json and not has_repeated, faults)
+    return _Read(tree, is_json and not has_repeated, errors)
 
 
 def unsupported_media_type() -> StatusError:
@@ -128,15 +128,15 @@ def _checked(
     *,
     is_plain: bool,
     has_nulls: bool,
-    faults: Sequence[str] = (),
+    errors: Sequence[str] = (),
     refuse: Refusal | None = None,
 ) -> tuple[Document, list[str]]:
     refuse = refuse or partial(_cannot_be_handled, resource)
     _check_kind(tree, resource, refuse)
-    findings = Findings(list(faults))
+    findings = Findings(list(errors))
     try:
         if resource.custom:  # Custom resources can have null values.
-            tree = resource.custom.prune(tree, findings.faults)
+            tree = resource.custom.prune(tree, findings.errors)
         else:
             if is_plain and has_nulls:
                 nulls.remove_nulls(tree, resource.model)
@@ -148,21 +148,21 @@ def _checked(
         raise refuse(tree, ValueError("exceeded max depth")) from None
     except ValueError as error:  # from `walk` or `canonicalize`
         raise refuse(tree, error) from None
-    if findings.faults and field_validation == "Strict":
-        raise refuse(tree, ValueError(f"strict decoding error: {', '.join(_joined(findings.faults))}"))
+    if findings.errors and field_validation == "Strict":
+        raise refuse(tree, ValueError(f"strict decoding error: {', '.join(_joined(findings.errors))}"))
     tree["apiVersion"], tree["kind"] = resource.api_version, resource.kind
     tree.setdefault("metadata", {})
-    return tree, list(findings.faults) if field_validation == "Warn" else []
+    return tree, list(findings.errors) if field_validation == "Warn" else []
 
 
-def _joined(faults: Sequence[str]) -> list[str]:
+def _joined(errors: Sequence[str]) -> list[str]:
     """Joins the errors of the YAML parser to one, as upstream."""
-    lines = [fault for fault in faults if fault.startswith("line ")]
+    lines = [error for error in errors if error.startswith("line ")]
     if not lines:
-        return list(faults)
+        return list(errors)
     from minik8s.api.encoding import yaml_body
 
-    return [yaml_body.as_error(lines), *(fault for fault in faults if fault not in lines)]
+    return [yaml_body.as_error(lines), *(error for error in errors if error not in lines)]
 
 
 def depth_exceeds(tree: Any, depth_max: int) -> bool:

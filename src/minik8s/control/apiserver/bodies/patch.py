@@ -39,7 +39,7 @@ class Patch(msgspec.Struct, frozen=True):
 
     kind: str  # media type
     tree: Any
-    faults: tuple[str, ...] = ()  # unknown and duplicate fields
+    errors: tuple[str, ...] = ()  # unknown and duplicate fields
 
 
 def media_type(content_type: str) -> str:
@@ -69,15 +69,15 @@ def parse(request: Request, resource: Resource) -> Patch:
         go_type = _GO_TYPES.get(kind, "map[string]interface {}")
         raise _undecodable(kind, f"json: cannot unmarshal {json_text.type_of(tree)} into Go value of type {go_type}")
     duplicates = duplicate_keys.find(tree) if has_repeated else ()
-    faults = tuple(f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names)
+    problems = tuple(f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names)
     if kind == JSON_PATCH:
-        faults = tuple(f"json patch {fault}" for fault in (*faults, *_unknown_members(tree)))
+        problems = tuple(f"json patch {error}" for error in (*problems, *_unknown_members(tree)))
         if len(tree) > OPERATIONS_MAX:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)
     elif kind == STRATEGIC_MERGE_PATCH and _FLOAT.search(request.body):
         tree = with_whole_numbers(tree)
-    return Patch(kind, tree, faults)
+    return Patch(kind, tree, problems)
 
 
 def _undecodable(kind: str, why: str) -> StatusError:

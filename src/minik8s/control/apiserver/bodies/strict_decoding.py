@@ -48,7 +48,7 @@ class TypeMismatch(ValueError):
 class Findings:
     """The unknown and duplicate fields in a document, in their order."""
 
-    faults: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
 
 def conforms(tree: Document, model: type[msgspec.Struct], *, is_complete: bool = False) -> bool:
@@ -94,7 +94,7 @@ class _Walk:
     """
 
     def __init__(self, findings: Findings) -> None:
-        self._faults = findings.faults
+        self._errors = findings.errors
 
     def object(self, node: Document, model: type[msgspec.Struct], path: str, fields: str) -> Document:
         model_fields = fields_of(model)
@@ -103,9 +103,9 @@ class _Walk:
         for name, value in node.items():
             here, place = f"{path}.{name}".lstrip("."), f"{fields}.{name}".lstrip(".")
             if name in repeated:
-                self._faults.append(f'duplicate field "{here}"')
+                self._errors.append(f'duplicate field "{here}"')
             if name not in model_fields:
-                self._faults.append(f'unknown field "{here}"')
+                self._errors.append(f'unknown field "{here}"')
             elif value is not None:
                 clean[name] = self.value(value, model_fields[name].shape, here, place, model.__name__)
         return clean
@@ -123,7 +123,7 @@ class _Walk:
                 return [self.value(value, item, f"{path}[{i}]", fields, owner) for i, value in enumerate(node)]
             case "map" if isinstance(node, dict):
                 assert shape.item
-                self._faults += [f'duplicate field "{path}.{name}"' for name in _names(node)]
+                self._errors += [f'duplicate field "{path}.{name}"' for name in _names(node)]
                 item = shape.item
                 filled = {
                     name: self.value(value, item, f"{path}.{name}", fields, owner) for name, value in node.items()

@@ -33,7 +33,7 @@ from minik8s.control.apiserver.cel.unification import Unifier
 from minik8s.control.apiserver.cel.values import UInt
 
 _LITERALS = {bool: BOOL, int: INT, UInt: UINT, float: DOUBLE, str: STRING, bytes: BYTES, type(None): NULL}
-_FAULTS_MAX = 100
+_ERRORS_MAX = 100
 _PATCH = {"op": STRING, "path": STRING, "from": STRING, "value": DYN}
 
 
@@ -65,12 +65,12 @@ def check(
         checker.run()
     except RecursionError:
         raise located(source, 0, "expression recursion limit exceeded") from None
-    if checker.faults:
-        faults = sorted(checker.faults, key=lambda fault: _place(source, fault[0]))
-        shown = [located(source, position, message).message for position, message in faults[:_FAULTS_MAX]]
-        if len(faults) > _FAULTS_MAX:
-            shown.append(f"{len(faults) - _FAULTS_MAX} more errors were truncated")
-        raise CelError("\n".join(shown), faults[0][0])
+    if checker.errors:
+        errors = sorted(checker.errors, key=lambda error: _place(source, error[0]))
+        shown = [located(source, position, message).message for position, message in errors[:_ERRORS_MAX]]
+        if len(errors) > _ERRORS_MAX:
+            shown.append(f"{len(errors) - _ERRORS_MAX} more errors were truncated")
+        raise CelError("\n".join(shown), errors[0][0])
     return checker.checked
 
 
@@ -83,7 +83,7 @@ class _Checker:
 
     def __init__(self, root: Node, declarations: Mapping[str, CelType], *, mutates: bool) -> None:
         self.checked = CheckedExpression(root)
-        self.faults: list[tuple[int, str]] = []
+        self.errors: list[tuple[int, str]] = []
         self._types = self.checked.types
         self._declared = declarations
         self._local: dict[str, CelType] = {}  # the variables of macros
@@ -93,12 +93,12 @@ class _Checker:
         self._has_literals = False  # whether `literals` has something to check
 
     def run(self) -> None:
-        """Sets `checked` and `faults`."""
+        """Sets `checked` and `errors`."""
         self._type(self.checked.root)
         for key, kind in self._types.items():
             self._types[key] = self._unifier.resolved(kind, is_final=True)
-        if self._has_literals and not self.faults:
-            self.faults += [(node.position, why) for node, why in literals.faults(self.checked.root, self._types)]
+        if self._has_literals and not self.errors:
+            self.errors += [(node.position, why) for node, why in literals.faults(self.checked.root, self._types)]
 
     def _type(self, node: Node) -> CelType:
         kind = self._types[id(node)] = self._find(node)
@@ -135,7 +135,7 @@ class _Checker:
         raise AssertionError(node)
 
     def _fault(self, node: Node, message: str) -> CelType:
-        self.faults.append((node.position, message))
+        self.errors.append((node.position, message))
         return ERROR
 
     def _undeclared(self, node: Node, name: str) -> CelType:

@@ -71,7 +71,7 @@ class Format(LibraryValue):
     """A named string format in CEL, with its validation function."""
 
     name: str
-    faults: Callable[[str], list[str]]
+    errors_of: Callable[[str], list[str]]
 
     type_name = FORMAT.name
 
@@ -147,14 +147,14 @@ def _date(text: str) -> list[str]:
     return [] if _can(times.parse_moment, f"{text}T00:00:00Z") else ["invalid date"]
 
 
-def _prefixed(faults: Callable[[str], list[str]]) -> Callable[[str], list[str]]:
+def _prefixed(errors: Callable[[str], list[str]]) -> Callable[[str], list[str]]:
     """Validates the prefix of a generated name, which may end in a dash."""
-    return lambda text: faults(text[:-1] + "a" if text.endswith("-") else text)
+    return lambda text: errors(text[:-1] + "a" if text.endswith("-") else text)
 
 
 FORMATS = {
-    name: Format(name, faults)
-    for name, faults in (
+    name: Format(name, errors)
+    for name, errors in (
         ("dns1123Label", names.dns_label_faults),
         ("dns1123Subdomain", names.dns_subdomain_faults),
         ("dns1035Label", names.dns_1035_label_faults),
@@ -173,8 +173,8 @@ FORMATS = {
 
 
 def _validate(of: Format, text: str) -> Optional:
-    faults = of.faults(text)
-    return Optional(faults) if faults else NONE
+    errors = of.errors_of(text)
+    return Optional(errors) if errors else NONE
 
 
 def _named(name: str) -> Optional:

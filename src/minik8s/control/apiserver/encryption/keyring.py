@@ -73,8 +73,8 @@ def parse(document: Any, random_bytes: RandomBytes) -> dict[str, Keyring]:
     config_files.check_kind(document, *_KINDS)
     config_files.check_names(document)
     config = config_files.convert(document, Configuration)
-    if faults := [f"{fault.field}: {fault.message}" for fault in faults_of(config)]:
-        raise ValueError(faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]")
+    if errors := [f"{error.field}: {error.message}" for error in faults_of(config)]:
+        raise ValueError(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
     keyrings: dict[str, Keyring] = {}
     for index, each in enumerate(config.resources):
         providers = [

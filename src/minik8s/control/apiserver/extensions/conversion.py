@@ -71,8 +71,8 @@ class ConversionWebhook:
             raise _failure(f"{description} returned {len(converted)} objects, expected {len(documents)}")
         results = []
         for index, (original, document) in enumerate(zip(documents, converted, strict=True)):
-            if fault := _fault(original, document, api_version):
-                raise _failure(f"{description} returned invalid converted object at index {index}: {fault}")
+            if problem := _fault(original, document, api_version):
+                raise _failure(f"{description} returned invalid converted object at index {index}: {problem}")
             results.append(document | {"metadata": _metadata(original, document)})
         return results
 

@@ -121,7 +121,7 @@ class CrdController:
         """Deletes every object of a definition. Returns how many still exist. Raises _DeletionFailed."""
         spec = definition["spec"]
         place = (spec["group"], served_versions(definition)[0], spec["names"]["plural"])
-        faults: dict[str, None] = {}
+        errors: dict[str, None] = {}
         for item in await self._list(Request("list", *place)):
             metadata = item["metadata"]
             if "deletionTimestamp" in metadata:
@@ -131,9 +131,9 @@ class CrdController:
                 await self._api.call(Request("delete", *place, *where))
             except StatusError as error:
                 if error.reason != "NotFound":
-                    faults[error.message] = None
-        if faults:
-            raise _DeletionFailed(f"could not issue all deletes: {', '.join(faults)}")
+                    errors[error.message] = None
+        if errors:
+            raise _DeletionFailed(f"could not issue all deletes: {', '.join(errors)}")
         return len(await self._list(Request("list", *place, query={"limit": "1"})))
 
     async def _list(self, request: Request) -> list[Document]:

@@ -77,7 +77,7 @@ def _resource(
         warn=warnings,
         custom=CustomKindDetails(
             schema=node.schema,
-            prune=lambda document, faults: pruning.prune(document, node, faults),
+            prune=lambda document, problems: pruning.prune(document, node, problems),
             read=reading.documents,
             show=reading.bodies,
             write=_writer(stored_api_version, nodes[stored_api_version], converter),

@@ -95,14 +95,14 @@ def warnings(document: Document, old: Document | None) -> list[str]:
 
 
 def _finalizer_faults(name: str) -> list[str]:
-    faults = label_key_faults(name)
+    errors = label_key_faults(name)
     if "/" not in name and name not in STANDARD_FINALIZERS:
         what = "finalizer name including a path (/)" if "." in name else "finalizer name"
-        faults = [
-            *faults,
+        errors = [
+            *errors,
             f"prefer a domain-qualified {what} to avoid accidental conflicts with other finalizer writers",
         ]
-    return faults
+    return errors
 
 
 def _body(document: Document) -> Document:
@@ -120,12 +120,12 @@ def _without_metadata(node: SchemaNode) -> SchemaNode:
 
 def _identity_faults(value: Document, path: str) -> list[Cause]:
     causes = [required(f"{path}.{name}") for name in ("apiVersion", "kind") if name not in value]
-    for name, faults in (("apiVersion", _version_faults), ("kind", _kind_faults)):
+    for name, errors in (("apiVersion", _version_faults), ("kind", _kind_faults)):
         if name not in value:
             continue
         if not isinstance(text := value[name], str):
             causes.append(invalid(f"{path}.{name}", text, "must be a string"))
-        elif why := faults(text) if text else "must not be empty":
+        elif why := errors(text) if text else "must not be empty":
             causes.append(invalid(f"{path}.{name}", text, why))
     return causes
 
@@ -139,8 +139,8 @@ def _version_faults(api_version: str) -> str:
 
 
 def _kind_faults(kind: str) -> str:
-    faults = dns_1035_label_faults(kind.lower())
-    return f"may have mixed case, but should otherwise match: {','.join(faults)}" if faults else ""
+    errors = dns_1035_label_faults(kind.lower())
+    return f"may have mixed case, but should otherwise match: {','.join(errors)}" if errors else ""
 
 
 def _embedded(value: Any, node: SchemaNode, path: str, old: Any) -> list[Cause]:

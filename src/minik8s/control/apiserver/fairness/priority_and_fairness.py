@@ -42,7 +42,7 @@ _SAMPLED = 16  # number of objects from which the average size is estimated
 _WAIT_S_MAX = 60.0
 _AT_ONCE = 2  # running requests, up to which a new one starts without waiting
 _ALONE = 64  # the same while all requests are from one client
-_COMPANY_S = 0.05  # how long after a request of another client the lower limit applies
+_CONTENTION_WINDOW_S = 0.05  # how long after a request of another client the lower limit applies
 _REFUSED_EVERY = 4  # every fourth turn may reject a request that found its queue full
 _CLOUD_CONTROLLERS = "system:cloud-controller-manager"  # the user; as upstream, it has no FlowSchema of its own
 _decode = msgspec.json.Decoder().decode
@@ -74,7 +74,7 @@ class FairQueueing:
         self._is_turning = False
         self._turns = 0
         self._flow: Flow | None = None  # flow of the last request
-        self._company_s = 0.0  # when the client last changed
+        self._flow_changed_s = 0.0  # when the client last changed
         self._refused: deque[QueuedRequest] = deque()  # requests to reject
         self._patience: dict[str, RetryAfter] = {}  # by level
         self._schemas: dict[str, FlowSchemaMatcher] = {}
@@ -131,7 +131,7 @@ class FairQueueing:
         """
         if flow is not self._flow:
             if self._flow is None or _client_of(flow) != _client_of(self._flow):
-                self._company_s = now_s
+                self._flow_changed_s = now_s
             self._flow = flow
         if brought and brought.flow.name == flow.name:
             if brought.refusal:
@@ -187,7 +187,7 @@ class FairQueueing:
 
     def _is_alone(self) -> bool:
         """Whether all recent requests are from the same client."""
-        return self._clock.monotonic_s() - self._company_s > _COMPANY_S
+        return self._clock.monotonic_s() - self._flow_changed_s > _CONTENTION_WINDOW_S
 
     def _room(self) -> int:
         """Returns how many more requests may start without waiting."""
@@ -304,9 +304,9 @@ class RetryAfter:
         return self.retry_after_s
 
     def _adapt(self, second: int) -> None:
-        told_s = self.retry_after_s
-        refused = sum(count for at, count in self._refused if second - at <= told_s)
-        if refused >= 3 * told_s and second - self._raised_s >= told_s:
-            self.retry_after_s, self._raised_s = min(2 * told_s, _RETRY_AFTER_MAX_S), second
-        elif refused < told_s:
-            self.retry_after_s = max(1, told_s - 1)
+        current_s = self.retry_after_s
+        refused = sum(count for at, count in self._refused if second - at <= current_s)
+        if refused >= 3 * current_s and second - self._raised_s >= current_s:
+            self.retry_after_s, self._raised_s = min(2 * current_s, _RETRY_AFTER_MAX_S), second
+        elif refused < current_s:
+            self.retry_after_s = max(1, current_s - 1)

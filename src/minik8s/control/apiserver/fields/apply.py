@@ -213,10 +213,10 @@ def _named(config: Document) -> str:
     return f"{name}; {api_version}, Kind={config.get('kind', '')}"
 
 
-def _refusal(taken: list[tuple[Entry, FieldSet]], told_version: str) -> StatusError:
+def _refusal(taken: list[tuple[Entry, FieldSet]], reported_version: str) -> StatusError:
     """Returns the 409 Conflict error with upstream's message, to which kubectl adds advice."""
     listed = [
-        (_shown(entry, told_version or entry["apiVersion"]), path)
+        (_shown(entry, reported_version or entry["apiVersion"]), path)
         for entry, fields in taken
         for path in sorted(field_set.paths(fields))
     ]

@@ -27,35 +27,35 @@ def field_set(node: Node, value: Any, *, strict: bool = True) -> FieldSet:
     Fields of objects count only by their content. Raises SchemaMismatch for unknown fields, wrong types and repeated
     elements, unless `strict` is False, as for objects that are already stored.
     """
-    faults: list[str] = []
-    fields = _field_set(node, value, (), faults if strict else None)
-    if faults:
-        raise SchemaMismatch(faults[0] if len(faults) == 1 else "errors:\n  " + "\n  ".join(faults))
+    errors: list[str] = []
+    fields = _field_set(node, value, (), errors if strict else None)
+    if errors:
+        raise SchemaMismatch(errors[0] if len(errors) == 1 else "errors:\n  " + "\n  ".join(errors))
     return fields or {}
 
 
 _Path = tuple[str, ...]  # of path elements
 
 
-def _field_set(node: Node, value: Any, path: _Path, faults: list[str] | None) -> FieldSet | None:
+def _field_set(node: Node, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
     """Returns the fields below a value, without the value itself; None if it is owned as a whole."""
     if isinstance(node, Deduced):
-        return _field_set(ANYTHING, value, path, faults) if isinstance(value, dict) else None
+        return _field_set(ANYTHING, value, path, errors) if isinstance(value, dict) else None
     if value is None:
         return None
     if isinstance(node, Leaf):
-        if faults is not None and (wrong := _mismatch(node.form, value)):
-            faults.append(f"{_path_text(path)}: {wrong}")
+        if errors is not None and (wrong := _mismatch(node.form, value)):
+            errors.append(f"{_path_text(path)}: {wrong}")
         return None
     if isinstance(node, ObjectFields):
-        return _fields(node, value, path, faults)
-    return _items(node, value, path, faults)
+        return _fields(node, value, path, errors)
+    return _items(node, value, path, errors)
 
 
-def _fields(node: ObjectFields, value: Any, path: _Path, faults: list[str] | None) -> FieldSet | None:
+def _fields(node: ObjectFields, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
     if not isinstance(value, dict):
-        if faults is not None:
-            faults.append(f"{_path_text(path)}: expected map, got {_shown(value)}")
+        if errors is not None:
+            errors.append(f"{_path_text(path)}: expected map, got {_shown(value)}")
         return None
     fields: FieldSet = {}
     for name, item in value.items():
@@ -63,10 +63,10 @@ def _fields(node: ObjectFields, value: Any, path: _Path, faults: list[str] | Non
         declared = node.names.get(name)
         below = declared or node.rest
         if below is None:
-            if faults is not None:
-                faults.append(f"{_path_text((*path, element))}: field not declared in schema")
+            if errors is not None:
+                errors.append(f"{_path_text((*path, element))}: field not declared in schema")
             continue
-        inner = _field_set(below, item, (*path, element), faults)
+        inner = _field_set(below, item, (*path, element), errors)
         if name in node.hidden:
             continue
         is_member = inner is None or item == {} or declared is None
@@ -77,24 +77,24 @@ def _fields(node: ObjectFields, value: Any, path: _Path, faults: list[str] | Non
     return fields
 
 
-def _items(node: ListFields, value: Any, path: _Path, faults: list[str] | None) -> FieldSet | None:
+def _items(node: ListFields, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
     if not isinstance(value, list):
-        if faults is not None:
-            faults.append(f"{_path_text(path)}: expected list, got {_shown(value)}")
+        if errors is not None:
+            errors.append(f"{_path_text(path)}: expected list, got {_shown(value)}")
         return None
-    if not value and faults is None:
+    if not value and errors is None:
         return None  # An empty list is null in Go, which counts as a value.
     fields: FieldSet = {}
     for index, item in enumerate(value):
         try:
             element = node.element(item)
         except MissingListKey as error:
-            if faults is not None:
-                faults.append(f"{_path_text(path)}: element {index}: {error}")
+            if errors is not None:
+                errors.append(f"{_path_text(path)}: element {index}: {error}")
             continue
-        if element in fields and faults is not None:
-            faults.append(f"{_path_text(path)}: duplicate entries for key {path_of(element)}")
-        inner = _field_set(node.item, item, (*path, element), faults)
+        if element in fields and errors is not None:
+            errors.append(f"{_path_text(path)}: duplicate entries for key {path_of(element)}")
+        inner = _field_set(node.item, item, (*path, element), errors)
         fields[element] = {SELF: {}} | inner if inner else {}
     return fields
 

@@ -185,8 +185,8 @@ class Reader:
 
     def _patience_s(self, revision: int | None) -> float:
         """Returns how long to wait for the cache: briefly if the store could serve the request instead."""
-        is_told = revision is not None or self._cache.is_progress_sound
-        return _TOO_LARGE_TIMEOUT_S if is_told else _NO_PROGRESS_TIMEOUT_S
+        is_revision_known = revision is not None or self._cache.is_progress_sound
+        return _TOO_LARGE_TIMEOUT_S if is_revision_known else _NO_PROGRESS_TIMEOUT_S
 
     async def _wait_until_filled(self) -> None:
         try:

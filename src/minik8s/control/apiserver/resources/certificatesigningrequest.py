@@ -59,8 +59,8 @@ def _on_update(new: Document, old: Document) -> None:
 def _validate(request: Document) -> list[Cause]:
     spec = request["spec"]
     body, usages, signer = spec.get("request", ""), spec.get("usages", []), spec.get("signerName", "")
-    fault = _request_fault(base64.b64decode(body))
-    causes = [invalid("spec.request", body, fault)] if fault else []
+    error = _request_fault(base64.b64decode(body))
+    causes = [invalid("spec.request", body, error)] if error else []
     if not usages:
         causes.append(required("spec.usages"))
     for index, usage in enumerate(usages):
@@ -111,11 +111,11 @@ def _validate_signer(name: str, path: str) -> list[Cause]:
     return causes + _first_faults(rest, path, dns_subdomain_faults)
 
 
-def _first_faults(text: str, path: str, faults_of: Callable[[str], list[str]]) -> list[Cause]:
+def _first_faults(text: str, path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
     """Returns errors for the first invalid label of a domain."""
     for part in text.split("."):
-        if faults := faults_of(part):
-            return [invalid(path, text, f"validating label {json.dumps(part)}: {fault}") for fault in faults]
+        if errors := errors_of(part):
+            return [invalid(path, text, f"validating label {json.dumps(part)}: {error}") for error in errors]
     return []
 
 

@@ -21,11 +21,11 @@ def _validate_aggregation(aggregation: Document) -> list[Cause]:
     path, selectors = "aggregationRule.clusterRoleSelectors", aggregation.get("clusterRoleSelectors", [])
     if not selectors:
         return [required(path, "at least one clusterRoleSelector required if aggregationRule is non-nil")]
-    faults = []
+    errors = []
     for index, selector in enumerate(selectors):
         if causes := validate_label_selector(selector, f"{path}[{index}]"):
-            faults += [*causes, invalid(f"{path}[{index}]", None, "invalid label selector.")]
-    return faults
+            errors += [*causes, invalid(f"{path}[{index}]", None, "invalid label selector.")]
+    return errors
 
 
 CLUSTERROLES = Resource(

@@ -76,9 +76,9 @@ def _validate_endpoint(endpoint: Document, kind: str, path: str) -> list[Cause]:
         causes += each_invalid(f"{path}.nodeName", endpoint["nodeName"], dns_subdomain_faults(endpoint["nodeName"]))
     if "hostname" in endpoint:
         causes += each_invalid(f"{path}.hostname", endpoint["hostname"], dns_label_faults(endpoint["hostname"]))
-    for field, faults_of in (("forZones", label_value_faults), ("forNodes", dns_subdomain_faults)):
+    for field, errors_of in (("forZones", label_value_faults), ("forNodes", dns_subdomain_faults)):
         if hints := endpoint.get("hints", {}).get(field):
-            causes += _validate_hints(hints, f"{path}.hints.{field}", faults_of)
+            causes += _validate_hints(hints, f"{path}.hints.{field}", errors_of)
     return causes
 
 
@@ -86,28 +86,28 @@ def _validate_address(address: str, kind: str, path: str, index: int) -> list[Ca
     here = f"{path}[{index}]"
     if kind == "FQDN":
         name = address.removesuffix(".")
-        faults = dns_subdomain_faults(name)
-        if not faults and "." not in name:
-            faults = ["should be a domain with at least two segments separated by dots"]
-        return each_invalid(here, name, faults) if address else [required(here)]
+        errors = dns_subdomain_faults(name)
+        if not errors and "." not in name:
+            errors = ["should be a domain with at least two segments separated by dots"]
+        return each_invalid(here, name, errors) if address else [required(here)]
     if kind not in ADDRESS_TYPES:
         return []
-    faults_of = strict_address_faults if kind == "IPv6" else address_faults  # As upstream.
-    if faults := faults_of(address):
-        return each_invalid(here, address, faults)
+    errors_of = strict_address_faults if kind == "IPv6" else address_faults  # As upstream.
+    if errors := errors_of(address):
+        return each_invalid(here, address, errors)
     is_other = ip_address(address).version != int(kind[-1])
     causes = [invalid(path, address, f"must be an {kind} address")] if is_other else []
     return causes + each_invalid(here, address, special_ip_faults(address))
 
 
-def _validate_hints(hints: list[Document], path: str, faults_of: Callable[[str], list[str]]) -> list[Cause]:
+def _validate_hints(hints: list[Document], path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
     if len(hints) > HINTS_MAX:
         return [too_many(path, len(hints), HINTS_MAX)]
     causes, names = [], set()
     for index, hint in enumerate(hints):
         here, name = f"{path}[{index}].name", hint.get("name", "")
         causes += [duplicate(here, name)] if name in names else []
-        causes += each_invalid(here, name, faults_of(name))
+        causes += each_invalid(here, name, errors_of(name))
         names.add(name)
     return causes
 

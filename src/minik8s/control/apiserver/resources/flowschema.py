@@ -101,7 +101,7 @@ def _resource_rule(rule: Document, path: str) -> list[Cause]:
         return causes + _alone(namespaces, here, "namespaces")
     for index, name in enumerate(namespaces):
         why = "each member of this list must be '*' or a DNS-1123 label; "
-        causes += each_invalid(f"{here}[{index}]", name, [why + fault for fault in dns_label_faults(name)])
+        causes += each_invalid(f"{here}[{index}]", name, [why + error for error in dns_label_faults(name)])
     return causes
 
 
@@ -112,7 +112,7 @@ def _path_rule(rule: Document, path: str) -> list[Cause]:
     if "*" in urls:
         return causes + _alone(urls, here, "non-resource URLs")
     return causes + [
-        invalid(f"{here}[{index}]", url, fault) for index, url in enumerate(urls) if (fault := _url_fault(url))
+        invalid(f"{here}[{index}]", url, error) for index, url in enumerate(urls) if (error := _url_fault(url))
     ]
 
 

@@ -54,10 +54,10 @@ def _validate(limits: Document) -> list[Cause]:
     seen = set()
     for index, item in enumerate(limits["spec"]["limits"]):
         path, kind = f"spec.limits[{index}]", item.get("type", "")
-        faults = each_invalid(f"{path}.type", kind, label_key_faults(kind))
-        if not faults and "/" not in kind and kind not in _TYPES:
-            faults.append(invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified"))
-        causes += faults
+        errors = each_invalid(f"{path}.type", kind, label_key_faults(kind))
+        if not errors and "/" not in kind and kind not in _TYPES:
+            errors.append(invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified"))
+        causes += errors
         if kind in seen:
             causes.append(duplicate(f"{path}.type", kind))
         seen.add(kind)

@@ -85,8 +85,8 @@ def _validate_block(block: Document, path: str) -> list[Cause]:
     causes = each_invalid(f"{path}.cidr", text, network_faults(text))
     for index, excepted in enumerate(block.get("except", ())):
         here, inner = f"{path}.except[{index}]", network_of(excepted)
-        if faults := network_faults(excepted):
-            causes += each_invalid(here, excepted, faults)
+        if errors := network_faults(excepted):
+            causes += each_invalid(here, excepted, errors)
         elif network and inner and (inner.version != network.version or not _is_within(inner, network)):
             causes.append(invalid(here, excepted, "must be a strict subset of `cidr`"))
     return causes

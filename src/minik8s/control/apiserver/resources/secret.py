@@ -70,7 +70,7 @@ def _warn(secret: Document, old: Document | None) -> list[str]:
     if secret["type"] != _OF_SERVERS:
         return []
     certificate, key = (base64.b64decode(secret["data"][name]) for name in _REQUIRED[_OF_SERVERS])
-    return [fault] if (fault := pair_fault(certificate, key)) else []
+    return [error] if (error := pair_fault(certificate, key)) else []
 
 
 def _validate_update(new: Document, old: Document) -> list[Cause]:

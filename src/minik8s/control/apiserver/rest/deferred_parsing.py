@@ -137,8 +137,8 @@ class DeferredConnection(asyncio.Protocol):
 
 def deferred_connection_of(http: web.Request) -> DeferredConnection | None:
     """Returns the DeferredConnection of a request, or None if requests are not delayed."""
-    door = http.transport.get_protocol() if http.transport else None
-    return door if isinstance(door, DeferredConnection) else None
+    deferred = http.transport.get_protocol() if http.transport else None
+    return deferred if isinstance(deferred, DeferredConnection) else None
 
 
 def _intent(user: User, data: bytes) -> tuple[Attributes, Request | None] | None:

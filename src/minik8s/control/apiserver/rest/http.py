@@ -127,7 +127,7 @@ class _RestHandlers:
         # As upstream: clients may set the audit ID of a request.
         chosen = http.headers.get("Audit-ID", "")
         http[_AUDIT_ID] = chosen if _IS_AUDIT_ID.fullmatch(chosen) else ids.new_uuid(self._rng)
-        door = deferred_connection_of(http)
+        deferred = deferred_connection_of(http)
         try:
             response = await handler(http)
         except StatusError as error:
@@ -144,8 +144,8 @@ class _RestHandlers:
             log.error("request failed", method=http.method, path=http.path, exc_info=True)
             response = responses.failure(http, errors.internal(f"{type(error).__name__}, see the apiserver's log"))
         finally:
-            if door:
-                door.answered(is_read=http.content.is_eof())
+            if deferred:
+                deferred.answered(is_read=http.content.is_eof())
         http.pop(_EXCHANGE, None)  # The request has been logged and counted.
         if not response.prepared:
             self._add_headers(http, response)
@@ -168,8 +168,8 @@ class _RestHandlers:
         calls = self._parts.calls
         if flow := calls.flow_of(intent, request):
             http[_FLOW] = flow
-        door = deferred_connection_of(http)
-        ticket = door.asked(user) if door else None
+        deferred = deferred_connection_of(http)
+        ticket = deferred.asked(user) if deferred else None
         async with calls.serving(
             intent,
             request,

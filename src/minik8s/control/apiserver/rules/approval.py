@@ -47,8 +47,8 @@ def validate_signing(new: Document, old: Document) -> list[Cause]:
             causes.append(forbidden(_PATH, f'updates may not add a condition of type "{kind}"'))
     certificate, had = (each.get("status", {}).get("certificate", "") for each in (new, old))
     if certificate != had:
-        if certificate and (fault := _certificate_fault(base64.b64decode(certificate))):
-            causes.append(invalid("status.certificate", "<certificate data>", fault))
+        if certificate and (error := _certificate_fault(base64.b64decode(certificate))):
+            causes.append(invalid("status.certificate", "<certificate data>", error))
         if had:
             causes.append(forbidden("status.certificate", "updates may not modify existing certificate content"))
     return causes

@@ -56,11 +56,11 @@ def validate_reference(target: Document, path: str, *, needs_group: bool, is_old
     for field in ("kind", "name"):
         if not (text := target.get(field, "")):
             causes.append(required(f"{path}.{field}"))
-        elif fault := path_segment_name(text):
-            causes.append(invalid(f"{path}.{field}", text, fault))
+        elif error := path_segment_name(text):
+            causes.append(invalid(f"{path}.{field}", text, error))
     version = target.get("apiVersion", "")
-    if not is_old and (fault := _version_fault(version, needs_group)):
-        causes.append(invalid(f"{path}.apiVersion", version, fault))
+    if not is_old and (error := _version_fault(version, needs_group)):
+        causes.append(invalid(f"{path}.apiVersion", version, error))
     return causes
 
 
@@ -142,8 +142,8 @@ def _identifier(source: Document, path: str) -> list[Cause]:
     name = source.get("metric", {}).get("name", "")
     if not name:
         return [required(f"{path}.metric.name", "must specify a metric name")]
-    fault = path_segment_name(name)
-    return [invalid(f"{path}.metric.name", name, fault)] if fault else []
+    error = path_segment_name(name)
+    return [invalid(f"{path}.metric.name", name, error)] if error else []
 
 
 def _usage(source: Document, path: str) -> list[Cause]:

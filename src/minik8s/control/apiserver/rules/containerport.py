@@ -17,8 +17,8 @@ def validate_ports(ports: Sequence[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here = f"{path}[{index}]"
         if name := port.get("name", ""):
-            if faults := port_name_faults(name):
-                causes += each_invalid(f"{here}.name", name, faults)
+            if errors := port_name_faults(name):
+                causes += each_invalid(f"{here}.name", name, errors)
             elif name in names:
                 causes.append(duplicate(f"{here}.name", name))
             names.add(name)

@@ -87,7 +87,7 @@ def _validate_finalizers(finalizers: list[str], path: str, *, is_builtin: bool) 
 
 def validate_finalizer(finalizer: str, path: str) -> list[Cause]:
     """Returns errors for a finalizer of a built-in kind."""
-    faults = label_key_faults(finalizer)
+    errors = label_key_faults(finalizer)
     if "/" not in finalizer and finalizer not in STANDARD_FINALIZERS:
-        faults = [*faults, "name is neither a standard finalizer name nor is it fully qualified"]
-    return each_invalid(path, finalizer, faults)
+        errors = [*errors, "name is neither a standard finalizer name nor is it fully qualified"]
+    return each_invalid(path, finalizer, errors)

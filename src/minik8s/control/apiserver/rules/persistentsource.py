@@ -71,9 +71,9 @@ def _validate_csi(source: Document, path: str) -> list[Cause]:
         causes.append(required(f"{path}.volumeHandle"))
     for field in _CSI_SECRETS:
         if field in source:
-            for part, faults_of in (("name", dns_subdomain_faults), ("namespace", dns_label_faults)):
+            for part, errors_of in (("name", dns_subdomain_faults), ("namespace", dns_label_faults)):
                 text, here = source[field].get(part, ""), f"{path}.{field}.{part}"
-                causes += each_invalid(here, text, faults_of(text)) if text else [required(here)]
+                causes += each_invalid(here, text, errors_of(text)) if text else [required(here)]
     return causes
 
 

@@ -197,9 +197,9 @@ def _validate_rest(spec: Document, path: str) -> list[Cause]:
 def _validate_names(spec: Document, path: str, rules: Mapping[str, Callable[[str], list[str]]]) -> list[Cause]:
     return [
         cause
-        for field, faults_of in rules.items()
+        for field, errors_of in rules.items()
         if (value := spec.get(field))
-        for cause in each_invalid(f"{path}.{field}", value, faults_of(value))
+        for cause in each_invalid(f"{path}.{field}", value, errors_of(value))
     ]
 
 

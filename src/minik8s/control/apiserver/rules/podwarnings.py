@@ -74,8 +74,8 @@ def warning_of_template(*steps: str) -> Callable[[Document, Document | None], It
 
 
 def _name_warnings(document: Document, where: str) -> Iterator[str]:
-    if faults := dns_label_faults(document["metadata"].get("name", "")):
-        why = f"which can result in surprising behavior; a DNS label is recommended: [{' '.join(faults)}]"
+    if errors := dns_label_faults(document["metadata"].get("name", "")):
+        why = f"which can result in surprising behavior; a DNS label is recommended: [{' '.join(errors)}]"
         yield f"metadata.name: this is used in {where}, {why}"
 
 
@@ -143,8 +143,8 @@ def _node_affinity_warnings(nodes: Document, path: str) -> Iterator[str]:
         yield from node_term_warnings(term, place)
         for i, expression in enumerate(term.get("matchExpressions", ())):
             for j, value in enumerate(expression.get("values", ())):
-                for fault in label_value_faults(value):
-                    yield f"{place}.matchExpressions[{i}].values[{j}]: {value} is invalid, {fault}"
+                for error in label_value_faults(value):
+                    yield f"{place}.matchExpressions[{i}].values[{j}]: {value} is invalid, {error}"
 
 
 def node_term_warnings(term: Document, path: str) -> Iterator[str]:

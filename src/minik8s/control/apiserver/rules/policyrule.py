@@ -68,8 +68,8 @@ def validate_binding(binding: Document, *, roles: tuple[str, ...], namespaced: b
     name = role.get("name", "")
     if not name:
         causes.append(required("roleRef.name"))
-    elif fault := path_segment_name(name):
-        causes.append(invalid("roleRef.name", name, fault))
+    elif error := path_segment_name(name):
+        causes.append(invalid("roleRef.name", name, error))
     for index, subject in enumerate(binding.get("subjects", ())):
         causes += _validate_subject(subject, f"subjects[{index}]", namespaced=namespaced)
     return causes

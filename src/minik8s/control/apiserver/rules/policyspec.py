@@ -47,8 +47,8 @@ def validate_match(match: Document, path: str) -> list[Cause]:
             here, names = f"{path}.{name}[{index}]", rule.get("resourceNames", [])
             again = repeated(names)
             for number, each in enumerate(names):
-                if fault := path_segment_name(each):
-                    causes.append(invalid(f"{here}.resourceNames[{number}]", each, fault))
+                if error := path_segment_name(each):
+                    causes.append(invalid(f"{here}.resourceNames[{number}]", each, error))
                 if number in again:
                     causes.append(duplicate(f"{here}.resourceNames[{number}]", each))
             causes += validate_rule(rule, here)
@@ -83,8 +83,8 @@ def _validate_param_kind(param_kind: Document, path: str) -> list[Cause]:
     causes = _validate_api_version(text, f"{path}.apiVersion") if text else [required(f"{path}.apiVersion")]
     if not kind:
         causes.append(required(f"{path}.kind"))
-    elif faults := dns_1035_label_faults(kind.lower()):
-        why = f"may have mixed case, but should otherwise match: {','.join(faults)}"
+    elif errors := dns_1035_label_faults(kind.lower()):
+        why = f"may have mixed case, but should otherwise match: {','.join(errors)}"
         causes.append(invalid(f"{path}.kind", kind, why))
     return causes
 
@@ -95,12 +95,12 @@ def _validate_api_version(text: str, path: str) -> list[Cause]:
     except ValueError as error:
         return [invalid(path, text, str(error))]
     version, causes = text.rpartition("/")[2], []
-    if group and (faults := dns_subdomain_faults(group)):
-        causes.append(invalid(path, group, ",".join(faults)))
+    if group and (errors := dns_subdomain_faults(group)):
+        causes.append(invalid(path, group, ",".join(errors)))
     if not version:
         causes.append(invalid(path, text, "version must be specified"))
-    elif faults := dns_1035_label_faults(version):
-        causes.append(invalid(path, version, ",".join(faults)))
+    elif errors := dns_1035_label_faults(version):
+        causes.append(invalid(path, version, ",".join(errors)))
     return causes
 
 
@@ -177,8 +177,8 @@ def validate_reference(reference: Document) -> list[Cause]:
     """Returns errors for the paramRef of a binding."""
     path, name, selector = "spec.paramRef", reference.get("name", ""), reference.get("selector")
     causes = []
-    if name and (fault := path_segment_name(name)):
-        causes.append(invalid(f"{path}.name", name, fault))
+    if name and (error := path_segment_name(name)):
+        causes.append(invalid(f"{path}.name", name, error))
     if selector is not None:
         causes += validate_label_selector(selector, f"{path}.selector")
         if name:

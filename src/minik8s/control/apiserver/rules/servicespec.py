@@ -102,8 +102,8 @@ def validate_service(service: Document) -> list[Cause]:
     causes += _validate_affinity(spec)
     causes += validate_cluster_ips(service)
     for index, external in enumerate(spec.get("externalIPs", ())):
-        faults = address_faults(external) or endpoint_ip_faults(external)
-        causes += each_invalid(f"spec.externalIPs[{index}]", external, faults)
+        errors = address_faults(external) or endpoint_ip_faults(external)
+        causes += each_invalid(f"spec.externalIPs[{index}]", external, errors)
     causes += one_of("spec.type", kind, TYPES)
     causes += validate_places(ports, "spec.ports", kind)
     causes += _validate_ranges(service)

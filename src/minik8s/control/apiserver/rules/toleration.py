@@ -35,8 +35,8 @@ def validate_tolerations(tolerations: Sequence[Document], path: str) -> list[Cau
 def _validate_operator(operator: str, value: str, path: str) -> list[Cause]:
     match operator:
         case "" | "Equal":
-            faults = label_value_faults(value)
-            return [invalid(path, value, ";".join(faults))] if faults else []
+            errors = label_value_faults(value)
+            return [invalid(path, value, ";".join(errors))] if errors else []
         case "Exists":
             return [invalid(path, value, "value must be empty when `operator` is 'Exists'")] if value else []
     supported = (*_OPERATORS, *_COMPARISONS) if operator in _COMPARISONS else _OPERATORS

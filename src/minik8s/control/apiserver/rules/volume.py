@@ -148,8 +148,8 @@ def validate_claims_of_pod(pod: Document) -> list[Cause]:
         here, name = f"spec.volumes[{index}]", volume.get("name", "")
         if "ephemeral" in volume and name:
             claim = f"{pod_name}-{name}"
-            faults = [f'PVC name "{claim}": {fault}' for fault in dns_subdomain_faults(claim)]
-            causes += each_invalid(f"{here}.name", name, faults)
+            errors = [f'PVC name "{claim}": {error}' for error in dns_subdomain_faults(claim)]
+            causes += each_invalid(f"{here}.name", name, errors)
         claim = volume.get("persistentVolumeClaim", {}).get("claimName", "")
         if claim in claim_names:
             why = "must not reference a PVC that gets created for an ephemeral volume"

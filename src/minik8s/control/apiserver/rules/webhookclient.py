@@ -67,7 +67,7 @@ def _validate_path(text: str, path: str) -> list[Cause]:
         if not step:
             causes.append(invalid(path, text, f"segment[{index}] may not be empty"))
             continue
-        causes += [invalid(path, text, f"segment[{index}]: {fault}") for fault in dns_subdomain_faults(step)]
+        causes += [invalid(path, text, f"segment[{index}]: {error}") for error in dns_subdomain_faults(step)]
     return causes
 
 

@@ -95,8 +95,8 @@ def _validate_webhook(webhook: Document, path: str, side_effects: tuple[str, ...
 def _validate_name(name: str, path: str) -> list[Cause]:
     if not name:
         return [required(path)]
-    if faults := dns_subdomain_faults(name):
-        return [invalid(path, name, ",".join(faults))]
+    if errors := dns_subdomain_faults(name):
+        return [invalid(path, name, ",".join(errors))]
     if name.count(".") < 2:
         return [invalid(path, name, "should be a domain with at least three segments separated by dots")]
     return []

@@ -115,8 +115,8 @@ def _spec(spec: Document, old: Document | None) -> list[Cause]:
     group = spec.get("group", "")
     if not group:
         causes.append(required("spec.group"))
-    elif faults := dns_subdomain_faults(group):
-        causes.append(invalid("spec.group", group, ",".join(faults)))
+    elif errors := dns_subdomain_faults(group):
+        causes.append(invalid("spec.group", group, ",".join(errors)))
     elif "." not in group:
         causes.append(invalid("spec.group", group, "should be a domain with at least one dot"))
     causes += _enum("spec.scope", spec.get("scope", ""), ("Cluster", "Namespaced"))
@@ -176,8 +176,8 @@ def _names(names: Document, path: str) -> list[Cause]:
     for field in ("plural", "singular"):
         causes += _label(f"{path}.{field}", names.get(field, ""))
     for field in ("kind", "listKind"):
-        if (text := names.get(field, "")) and (faults := dns_1035_label_faults(text.lower())):
-            why = f"may have mixed case, but should otherwise match: {','.join(faults)}"
+        if (text := names.get(field, "")) and (errors := dns_1035_label_faults(text.lower())):
+            why = f"may have mixed case, but should otherwise match: {','.join(errors)}"
             causes.append(invalid(f"{path}.{field}", text, why))
     for index, text in enumerate(names.get("shortNames") or ()):
         causes += _label(f"{path}.shortNames[{index}]", text, is_empty_allowed=False)
@@ -189,8 +189,8 @@ def _names(names: Document, path: str) -> list[Cause]:
 
 
 def _label(path: str, text: str, *, is_empty_allowed: bool = True) -> list[Cause]:
-    faults = dns_1035_label_faults(text) if text or not is_empty_allowed else []
-    return [invalid(path, text, ",".join(faults))] if faults else []
+    errors = dns_1035_label_faults(text) if text or not is_empty_allowed else []
+    return [invalid(path, text, ",".join(errors))] if errors else []
 
 
 def _version(version: Document, spec: Document, path: str, stored_schemas: dict[str, Document]) -> list[Cause]:
@@ -251,8 +251,8 @@ def _scale(scale: Document, path: str) -> list[Cause]:
         here = f"{path}.{field}"
         if not text:
             causes += [required(here)] if is_required else []
-        elif faults := _simple_path(here, text):
-            causes += faults
+        elif errors := _simple_path(here, text):
+            causes += errors
         elif not text.startswith(prefixes):
             causes.append(invalid(here, text, why))
     return causes

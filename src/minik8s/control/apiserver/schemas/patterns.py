@@ -6,7 +6,7 @@ from typing import Any
 import re2
 
 # Go's error messages, by those of the RE2 library.
-_FAULTS = {
+_GO_MESSAGES = {
     "missing ]": "missing closing ]",
     "missing )": "missing closing )",
     "trailing \\": "trailing backslash at end of expression",
@@ -32,5 +32,5 @@ def compiled(pattern: str) -> Any:
 def _error_message(error: Exception) -> str:
     detail = error.args[0] if error.args else ""
     text = detail.decode(errors="replace") if isinstance(detail, bytes) else str(detail)
-    fault, _, where = text.partition(": ")
-    return f"error parsing regexp: {_FAULTS.get(fault, fault)}: `{where}`"
+    problem, _, where = text.partition(": ")
+    return f"error parsing regexp: {_GO_MESSAGES.get(problem, problem)}: `{where}`"

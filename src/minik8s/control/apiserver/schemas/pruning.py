@@ -28,11 +28,11 @@ def prune(document: Document, node: SchemaNode, faults: list[str]) -> Document:
     return pruned
 
 
-def _order(fault: str) -> tuple[int, str]:
+def _order(error: str) -> tuple[int, str]:
     """The sort key of messages, as upstream: duplicate fields first, then unknown ones by path, with metadata first."""
-    if not fault.startswith("unknown"):
+    if not error.startswith("unknown"):
         return 0, ""
-    return (1 if fault.startswith('unknown field "metadata.') else 2), fault
+    return (1 if error.startswith('unknown field "metadata.') else 2), error
 
 
 def prune_value(value: Any, node: SchemaNode) -> Any:
@@ -44,7 +44,7 @@ def prune_value(value: Any, node: SchemaNode) -> Any:
 _Place = tuple[Any, str | int] | None
 
 
-def _value(value: Any, node: SchemaNode | None, place: _Place, faults: list[str], *, keeps: bool = False) -> Any:
+def _value(value: Any, node: SchemaNode | None, place: _Place, errors: list[str], *, keeps: bool = False) -> Any:
     """Prunes a value.
 
     `node` is None without a schema. `keeps`: unknown fields are preserved because the list says so.
@@ -55,33 +55,33 @@ def _value(value: Any, node: SchemaNode | None, place: _Place, faults: list[str]
         return value
     keeps = keeps or (node is not None and node.preserves)
     if isinstance(value, dict):
-        return _object(value, node or _NOTHING, place, faults, is_resource=bool(node and node.is_resource), keeps=keeps)
+        return _object(value, node or _NOTHING, place, errors, is_resource=bool(node and node.is_resource), keeps=keeps)
     items = node.items if node else None
-    return [_value(item, items, (place, index), faults, keeps=keeps) for index, item in enumerate(value)]
+    return [_value(item, items, (place, index), errors, keeps=keeps) for index, item in enumerate(value)]
 
 
 def _object(
-    value: Document, node: SchemaNode, place: _Place, faults: list[str], *, is_resource: bool, keeps: bool
+    value: Document, node: SchemaNode, place: _Place, errors: list[str], *, is_resource: bool, keeps: bool
 ) -> Document:
     if isinstance(value, ObjectWithDuplicateKeys) and not value.lines:
-        faults += [f'duplicate field "{_path((place, name))}"' for name in value.names]
+        errors += [f'duplicate field "{_path((place, name))}"' for name in value.names]
     kept: Document = {}
     properties, additional = node.properties, node.additional
     for name, item in value.items():
         if is_resource and name in OBJECT_META:
-            kept[name] = _metadata(item, _path((place, name)), faults) if name == "metadata" else item
+            kept[name] = _metadata(item, _path((place, name)), errors) if name == "metadata" else item
             continue
         child = properties.get(name) or additional
         if child is not None:
             if item is None and not child.is_nullable and not child.has_default:
                 continue  # As Go's clients write what they leave empty.
-            kept[name] = item if type(item) in _PLAIN else _value(item, child, (place, name), faults)
+            kept[name] = item if type(item) in _PLAIN else _value(item, child, (place, name), errors)
         elif node.is_map:
-            kept[name] = _value(item, None, (place, name), faults)
+            kept[name] = _value(item, None, (place, name), errors)
         elif keeps:
-            kept[name] = item if type(item) in _PLAIN else _value(item, None, (place, name), faults, keeps=True)
+            kept[name] = item if type(item) in _PLAIN else _value(item, None, (place, name), errors, keeps=True)
         else:
-            faults.append(f'unknown field "{_path((place, name))}"')
+            errors.append(f'unknown field "{_path((place, name))}"')
     return kept
 
 
@@ -95,7 +95,7 @@ def _path(place: _Place) -> str:
     return f"{above}.{step}" if above else step
 
 
-def _metadata(value: Any, path: str, faults: list[str]) -> Any:
+def _metadata(value: Any, path: str, errors: list[str]) -> Any:
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -108,7 +108,7 @@ def _metadata(value: Any, path: str, faults: list[str]) -> Any:
     findings = Findings()
     walked = walk({"metadata": value}, CustomObject, findings)["metadata"]
     prefix = path.removesuffix("metadata")
-    faults += [fault.replace('field "', f'field "{prefix}', 1) for fault in findings.faults]
+    errors += [error.replace('field "', f'field "{prefix}', 1) for error in findings.errors]
     return walked
 
 

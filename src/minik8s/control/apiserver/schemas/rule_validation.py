@@ -22,7 +22,7 @@ from minik8s.control.apiserver.schemas.internal_version import shown_rule
 
 COST_MAX = 10_000_000  # of one rule
 TOTAL_COST_MAX = 100_000_000  # of all rules of a schema
-_TOLD_MAX = 4  # the number of most expensive rules in the message
+_REPORTED_RULES_MAX = 4  # the number of most expensive rules in the message
 
 
 @dataclass(slots=True)
@@ -36,7 +36,7 @@ class RuleCost:
         """Adds the cost of a rule."""
         self.cost = min(self.cost + cost, UNBOUNDED)
         if cost >= TOTAL_COST_MAX // 100:
-            self.expensive = sorted([*self.expensive, (cost, path)], key=lambda each: -each[0])[:_TOLD_MAX]
+            self.expensive = sorted([*self.expensive, (cost, path)], key=lambda each: -each[0])[:_REPORTED_RULES_MAX]
 
     def faults(self, path: str) -> list[Cause]:
         """Returns errors if the total cost is too high."""

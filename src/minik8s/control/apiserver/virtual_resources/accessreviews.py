@@ -64,14 +64,14 @@ class AccessReviews(msgspec.Struct, frozen=True):
         namespace = review.get("spec", {}).get("namespace", "")
         if not namespace:
             raise errors.bad_request("no namespace on request")
-        granted, faults, is_complete = await self.authorizer.rules_for(call.user, namespace)
+        granted, problems, is_complete = await self.authorizer.rules_for(call.user, namespace)
         status: Document = {
             "resourceRules": [rules.document(rule) for rule in granted if rule.resources],
             "nonResourceRules": [rules.document(rule) for rule in granted if rule.urls],
             "incomplete": not is_complete,
         }
-        if faults:
-            status["evaluationError"] = ", ".join(faults)
+        if problems:
+            status["evaluationError"] = ", ".join(problems)
         # As upstream: the response does not contain the spec.
         response = {key: review[key] for key in ("kind", "apiVersion")} | {"metadata": {}, "spec": {}, "status": status}
         return Response(_encode(response), code=201, warnings=tuple(warnings))

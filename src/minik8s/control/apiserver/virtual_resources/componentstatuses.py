@@ -65,8 +65,8 @@ def fault_of_lease(name: str, lease: Document | None, now_s: float) -> str:
     return ""
 
 
-def _status(name: str, fault: str) -> Document:
-    condition = {"type": "Healthy", "status": "False", "error": fault} if fault else _HEALTHY
+def _status(name: str, error: str) -> Document:
+    condition = {"type": "Healthy", "status": "False", "error": error} if error else _HEALTHY
     return {
         "kind": "ComponentStatus",
         "apiVersion": "v1",

@@ -52,9 +52,9 @@ class TokenRequests(msgspec.Struct, frozen=True):
         )
         spec: dict[str, Any] = token_request.get("spec") or {}
         expiration_s = spec.get("expirationSeconds", _DEFAULT_S)
-        if fault := _fault(expiration_s):
+        if error := _fault(expiration_s):
             field = "spec.expirationSeconds"
-            raise errors.invalid("TokenRequest", TOKENREQUESTS.group, "", [invalid(field, expiration_s, fault)])
+            raise errors.invalid("TokenRequest", TOKENREQUESTS.group, "", [invalid(field, expiration_s, error)])
         reference = spec.get("boundObjectRef")
         requested = spec.get("audiences") or ()
         await check_token(call.user, request.namespace, request.name, reference, self.objects, audiences=requested)

@@ -59,11 +59,11 @@ def _settle(resource: Resource, document: Document) -> Sequence[str]:
 def _judge(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
     """Returns the errors in a document; for a custom object, only those in its metadata."""
     causes = stop_when_full(partial(metadata.faults, call.resource, document, old))
-    if not call.resource.custom and (faults := stop_when_full(partial(_faults, call, document, old, view))):
+    if not call.resource.custom and (problems := stop_when_full(partial(_faults, call, document, old, view))):
         if old:
             respelled = _respelled(old, call.resource)
-            faults = stop_when_full(partial(_faults, call, document, respelled, view))
-        causes += faults
+            problems = stop_when_full(partial(_faults, call, document, respelled, view))
+        causes += problems
     return causes
 
 

@@ -93,7 +93,7 @@ def patching(call: WriteCall, view: SubresourceView) -> Change:
         patched = patch.apply(seen, parsed_patch, shown.model)
         nulls = has_nulls or None in patched.values()  # Events have null times.
         checked, warnings = decoding.check_own(
-            patched, shown, call.field_validation, has_nulls=nulls, faults=parsed_patch.faults, refuse=refuse
+            patched, shown, call.field_validation, has_nulls=nulls, faults=parsed_patch.errors, refuse=refuse
         )
         metadata.place(call.resource, checked, namespace=request.namespace, name=request.name)
         owned = checked["metadata"].pop("managedFields", None)

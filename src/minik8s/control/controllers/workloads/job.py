@@ -46,7 +46,7 @@ class Plan:
     delete: Sequence[Pod] = ()  # surplus pods, which do not count as failed
     stop: Sequence[Pod] = ()  # pods to delete because the Job ends; their results count
     status: dict[str, Any] | None = None  # None: unchanged
-    let_go: Sequence[Pod] = ()  # pods whose finalizer is removed once the status is written
+    counted: Sequence[Pod] = ()  # pods whose finalizer is removed once the status is written
     events: Sequence[Event] = ()
     again_s: float | None = None
 
@@ -63,7 +63,7 @@ def plan(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str] = 
     condition = job_completion.condition_of(job, *FINAL)
     counts = tally(job, claimed.owned, end=condition.type if condition else "")
     end = job_completion.ending(job, claimed.owned, counts, now_s=now_s)
-    decided = Plan(release=claimed.release, let_go=counts.let_go)
+    decided = Plan(release=claimed.release, counted=counts.counted)
     if end is not None:
         decided.stop = counts.active
     else:
@@ -116,7 +116,7 @@ class JobController:
         failure = await self._control.delete(job, decided.delete, writes, finalizer=job_pods.FINALIZER) or failure
         failure = await self._control.delete(job, decided.stop, writes) or failure
         await self._write_status(job, decided, writes)
-        await write_each(decided.let_go, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes))
+        await write_each(decided.counted, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes))
         if failure:
             raise failure[1]
         self._pacing.pause(key, len(candidates))
@@ -139,13 +139,15 @@ class JobController:
             owner = controller_of(pod)
             return job is not None and owner is not None and owner.uid == job.metadata.uid
 
-        async def let_go(pod: Pod) -> None:
+        async def drop_finalizer(pod: Pod) -> None:
             await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
             if is_ours(pod) and job_completion.is_finished(job) and pod_rules.is_active(pod):
                 await self._control.delete(job, [pod], writes)
 
         pods = self._pods.by_index("job", key)
-        await write_each([pod for pod in pods if not is_running or (controller_of(pod) and not is_ours(pod))], let_go)
+        await write_each(
+            [pod for pod in pods if not is_running or (controller_of(pod) and not is_ours(pod))], drop_finalizer
+        )
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         return _job_keys(pod) if controller_of(pod) else [*_job_keys(pod), *self._owners.keys(pod)]

@@ -34,7 +34,7 @@ class JobPodCounts:
     failed_indexes: set[int] = field(default_factory=set)
     # Index → its last failed pod. It is kept until its successor has the number of failures in an annotation.
     replaced: dict[int, Pod] = field(default_factory=dict)
-    let_go: list[Pod] = field(default_factory=list)  # pods whose finalizer can be removed once the status is written
+    counted: list[Pod] = field(default_factory=list)  # pods whose finalizer can be removed once the status is written
 
     @property
     def all_succeeded(self) -> int:
@@ -68,7 +68,7 @@ def tally(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
             break
         has_ended = pod_rules.phase(pod) == "Succeeded" or job_pods.has_failed(job, pod)
         if (has_ended and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
-            counts.let_go.append(pod)
+            counts.counted.append(pod)
             _count(job, pod, counts, end=end)
     if not job_pods.is_indexed(job):
         noted = {*counts.new_succeeded, *counts.new_failed}

@@ -51,7 +51,7 @@ def status_of(
         _set(conditions, end.type, "True", end.reason, end.message, now)
         if not before.get("startTime"):
             status["startTime"] = now
-        uncounted = counts.new_succeeded or counts.new_failed or counts.let_go
+        uncounted = counts.new_succeeded or counts.new_failed or counts.counted
         if not (counts.active or counts.terminating or uncounted):
             _finish(events, job, status, conditions, end, now)
     status["conditions"] = conditions or None

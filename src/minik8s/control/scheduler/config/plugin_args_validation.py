@@ -151,8 +151,8 @@ def _spread(args: plugin_args.PodTopologySpreadArgs, path: str) -> Iterator[Caus
         if not constraint.topologyKey:
             yield required(f"{here}.topologyKey", "can not be empty")
         else:
-            faults = label_key_faults(constraint.topologyKey)
-            yield from (invalid(f"{here}.topologyKey", constraint.topologyKey, why) for why in faults)
+            errors = label_key_faults(constraint.topologyKey)
+            yield from (invalid(f"{here}.topologyKey", constraint.topologyKey, why) for why in errors)
         if not action:
             yield required(f"{here}.whenUnsatisfiable", "can not be empty")
         elif action not in _ACTIONS:

@@ -24,8 +24,8 @@ def read(text: bytes) -> Configuration:
     tree = config_files.check_kind(config_files.load(text), f"{API_VERSION} {KIND}")
     config_files.check_names(tree)
     config = completed(convert(tree, Configuration))
-    if faults := [f"{fault.field}: {fault.message}" for fault in faults_of(config)]:
-        raise ValueError(faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]")
+    if errors := [f"{error.field}: {error.message}" for error in faults_of(config)]:
+        raise ValueError(errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]")
     return config
 
 

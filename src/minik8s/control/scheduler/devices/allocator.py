@@ -105,7 +105,7 @@ class Allocator:
         search = _Search(self, node, pools)
         if search.run():
             return search.selected
-        if any(pool.fault for pool in pools):
+        if any(pool.error for pool in pools):
             raise InvalidPools("invalid resource pools were encountered")
         return None
 
@@ -212,7 +212,7 @@ class _Search:
         if not request.takes_all:
             return request
         for pool in self.pools:
-            if pool.is_incomplete or pool.fault:
+            if pool.is_incomplete or pool.error:
                 state = "being updated" if pool.is_incomplete else "invalid"
                 why = f"asks for all devices, but resource pool {pool} is currently {state}"
                 raise AllocationError(f"claim {request.claim}, request {request.name}: {why}")

@@ -59,7 +59,7 @@ class Pool:
     devices: Sequence[OfferedDevice] = ()
     counter_sets: Counters = field(default_factory=dict)
     is_incomplete: bool = False
-    fault: str = ""  # why the pool is invalid
+    error: str = ""  # why the pool is invalid
 
     def __str__(self) -> str:
         return f"{self.driver}/{self.name}"
@@ -128,12 +128,12 @@ class DeviceInventory:
         for slice_ in slices:
             for counters in slice_.spec.sharedCounters or ():
                 if counters.name in counter_sets:
-                    return Pool(*key, fault=f"duplicate counter set name {counters.name}")
+                    return Pool(*key, error=f"duplicate counter set name {counters.name}")
                 counter_sets[counters.name] = _amounts(counters.counters)
         slices.sort(key=_name)
         devices = [device for slice_ in slices for device in self._devices[_name(slice_)][1]]
-        fault = _name_fault(devices) or _counter_fault(self.devices_of(*key), counter_sets)
-        return Pool(*key, fault=fault) if fault else Pool(*key, devices, counter_sets)
+        error = _name_fault(devices) or _counter_fault(self.devices_of(*key), counter_sets)
+        return Pool(*key, error=error) if error else Pool(*key, devices, counter_sets)
 
 
 def is_available(node: Node, place: Any) -> bool:

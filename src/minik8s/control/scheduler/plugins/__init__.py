@@ -27,11 +27,11 @@ PARTS: Mapping[str, Callable[[Any], PluginFunctions]] = {
     nodeunschedulable.NAME: lambda _: PluginFunctions(nodeunschedulable.filter_node),
     nodename.NAME: lambda _: PluginFunctions(nodename.filter_node),
     tainttoleration.NAME: lambda _: PluginFunctions(
-        tainttoleration.filter_node, taste=(tainttoleration.count_unwelcoming, fewest_first)
+        tainttoleration.filter_node, normalized_score=(tainttoleration.count_unwelcoming, fewest_first)
     ),
     nodeaffinity.NAME: lambda args: PluginFunctions(
         nodeaffinity.filter_adding(args.addedAffinity),
-        taste=(nodeaffinity.weigh_adding(args.addedAffinity), most_first),
+        normalized_score=(nodeaffinity.weigh_adding(args.addedAffinity), most_first),
     ),
     nodeports.NAME: lambda _: PluginFunctions(nodeports.filter_node),
     noderesources.FIT: lambda args: PluginFunctions(

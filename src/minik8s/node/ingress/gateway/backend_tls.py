@@ -72,9 +72,9 @@ def _identity(
             kind = f"{reference.kind}.{reference.group}".rstrip(".")
             verdict = Verdict(False, "InvalidKind", f"CA certificates must be in a ConfigMap, not a {kind}")
             continue
-        text, fault = authorities_in(config_maps, f"{namespace}/{reference.name}")
-        if fault:
-            verdict = fault
+        text, error = authorities_in(config_maps, f"{namespace}/{reference.name}")
+        if error:
+            verdict = error
         else:
             certificates.append(text)
     if validation.wellKnownCACertificates not in ("", "System"):

@@ -12,7 +12,7 @@ class ClientAuthorities(msgspec.Struct, frozen=True):
 
     pem: str = ""
     """The certificates (PEM); "" if clients need none."""
-    fault: Verdict | None = None
+    error: Verdict | None = None
     """Why a reference to CA certificates is invalid."""
     are_missing: bool = False
     """Whether clients need certificates, but no reference is valid."""
@@ -25,11 +25,11 @@ def client_authorities(gateway: GatewayResource, port: int, objects: Certificate
         return ClientAuthorities()
     own = gateway.metadata.namespace or ""
     results = [objects.authorities(own, reference) for reference in validation.caCertificateRefs]
-    fault = next((fault for _, fault in results if fault), None)
-    valid = [pem for pem, fault in results if not fault]
+    error = next((error for _, error in results if error), None)
+    valid = [pem for pem, error in results if not error]
     # With AllowInsecureFallback, clients without a valid certificate are served, so none is requested.
     is_required = validation.mode == "AllowValidOnly"
-    return ClientAuthorities("\n".join(valid) if is_required else "", fault, not valid)
+    return ClientAuthorities("\n".join(valid) if is_required else "", error, not valid)
 
 
 def allows_any_client(gateway: GatewayResource) -> bool:

@@ -97,7 +97,7 @@ class GatewayController:
         self._writer = GatewayStatusWriter(client, self._objects, clock=clock, rng=rng)
         self._table: GatewayTable = {}
         self._addresses: dict[str, Assignment] = {}
-        self._faults: dict[Address, str] = {}
+        self._bind_errors: dict[Address, str] = {}
         self._open: dict[Address, _OpenPort] = {}
         self._ports: dict[Address, int] = {}
         self._shown: dict[Address, str] = {}
@@ -131,7 +131,7 @@ class GatewayController:
                 backends=backends,
                 labels={each.metadata.name: each.metadata.labels or {} for each in self._objects.items(NAMESPACES)},
                 addresses=self._addresses,
-                faults=self._faults,
+                bind_errors=self._bind_errors,
                 policies=policies,
                 served_at=lambda address: self._shown.get(address, ""),
             )
@@ -164,7 +164,7 @@ class GatewayController:
         """
         for address in self._open.keys() - self._table.keys():
             group.create_task(self._open.pop(address).stack.aclose())
-        faults = {}
+        errors = {}
         remarks = {}
         for address, routes in self._table.items():
             served_as = routes.kind, routes.client_authorities
@@ -185,19 +185,19 @@ class GatewayController:
                 await self._serve_port(stack, connection.dup(), address, served_as, certificates, observe)
             except OSError as error:
                 await stack.aclose()
-                faults[address] = f"Cannot listen at {address[0]}:{address[1]}: {os.strerror(error.errno or 0)}"
+                errors[address] = f"Cannot listen at {address[0]}:{address[1]}: {os.strerror(error.errno or 0)}"
             else:
                 self._open[address], self._ports[address] = _OpenPort(stack, connection, served_as), port
                 if previous:
                     group.create_task(previous.stack.aclose())
         if self._nginx and not self._is_nginx_paused:
             await self._serve_by_nginx(self._nginx)
-        if faults:
+        if errors:
             asyncio.get_running_loop().call_later(_RETRY_S, self._ports_changed.set)
         self._ports = {address: self._ports[address] for address in self._open}
         shown = {address: f"{address[0]}:{port}{remarks.get(address, '')}" for address, port in self._ports.items()}
-        if faults != self._faults or shown != self._shown:
-            self._faults, self._shown = faults, shown
+        if errors != self._bind_errors or shown != self._shown:
+            self._bind_errors, self._shown = errors, shown
             self._on_change()
 
     async def _serve_port(

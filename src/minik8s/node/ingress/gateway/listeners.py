@@ -114,7 +114,7 @@ def _state(
     if listener.protocol == "HTTPS":
         authorities = client_authorities(gateway, listener.port, objects)
         state.client_authorities = authorities.pem
-        state.resolved = authorities.fault or state.resolved
+        state.resolved = authorities.error or state.resolved
         if authorities.are_missing:
             state.accepted = Verdict(False, "NoValidCACertificate", state.resolved.message)
     return state
@@ -130,11 +130,11 @@ def _certificate(
         verdict = Verdict(False, "InvalidCertificateRef", "The listener names no certificate")
     kind = "ListenerSet" if isinstance(owner, ListenerSet) else "Gateway"
     for reference in references:
-        name, fault = objects.secret(kind, owner.metadata.namespace or "", reference)
-        if fault is None:
+        name, error = objects.secret(kind, owner.metadata.namespace or "", reference)
+        if error is None:
             found = found or name
         else:
-            verdict = fault
+            verdict = error
     return found, verdict
 
 

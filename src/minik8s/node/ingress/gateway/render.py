@@ -35,7 +35,7 @@ class ClusterState(msgspec.Struct, kw_only=True):
     labels: Labels = {}
     addresses: Mapping[str, Assignment] = {}
     """The address of each Gateway."""
-    faults: Mapping[Address, str] = {}
+    bind_errors: Mapping[Address, str] = {}
     """Why this machine cannot listen at an address and port."""
     policies: TlsPolicies = TlsPolicies((), {})
     served_at: Callable[[Address], str] = "{0[0]}:{0[1]}".format
@@ -101,9 +101,9 @@ def render(cluster: ClusterState) -> tuple[GatewayTable, StatusReports]:
             entries.sort(key=lambda entry: (*entry.match.precedence(), *entry.order))
     for gateway_state in states:
         for listener_state in _listeners(gateway_state):
-            fault = cluster.faults.get(listener_state.address(gateway_state.address), "")
-            if fault and listener_state.accepted.is_true:
-                listener_state.accepted = Verdict(False, "PortUnavailable", fault)
+            error = cluster.bind_errors.get(listener_state.address(gateway_state.address), "")
+            if error and listener_state.accepted.is_true:
+                listener_state.accepted = Verdict(False, "PortUnavailable", error)
         reports.gateways[key_of(gateway_state.gateway)] = gateway_state.report()
         reports.listener_sets |= gateway_state.set_reports()
     return table, reports
@@ -149,8 +149,8 @@ def _client_certificate(gateway: GatewayResource, objects: CertificateObjects) -
     if not reference:
         return b"", None
     own = gateway.metadata.namespace or ""
-    name, fault = objects.secret("Gateway", own, reference, invalid="InvalidClientCertificateRef")
-    return (b"", fault) if fault else (objects.secrets[name], RESOLVED)
+    name, error = objects.secret("Gateway", own, reference, invalid="InvalidClientCertificateRef")
+    return (b"", error) if error else (objects.secrets[name], RESOLVED)
 
 
 def _listeners(state: GatewayState) -> list[ListenerState]:

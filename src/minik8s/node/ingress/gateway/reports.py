@@ -53,7 +53,7 @@ class GatewayState(msgspec.Struct):
     gateway: GatewayResource
     accepted: Verdict
     address: str
-    address_fault: Verdict | None
+    address_error: Verdict | None
     """Why the Gateway has no address."""
     listeners: list[ListenerState]
     sets: list[tuple[ListenerSet, Verdict | None, list[ListenerState]]]
@@ -104,8 +104,8 @@ class GatewayState(msgspec.Struct):
         """Returns whether at least one listener of the Gateway is served."""
         if not self.accepted.is_true:
             return Verdict(False, "Invalid", self.accepted.message)
-        if self.address_fault:
-            return self.address_fault
+        if self.address_error:
+            return self.address_error
         if not any(state.is_usable for state in self.listeners):
             return Verdict(False, "Invalid", "No listener is valid")
         if any(self._served(state).is_true for state in self.listeners):

@@ -99,7 +99,7 @@ class BackendCall:
             self._stream.end()
         except (OSError, ValueError) as error:
             # A backend that has ended the request may have sent a response, which is still to be read.
-            if body.fault or not isinstance(error, ConnectionError):
+            if body.error_status or not isinstance(error, ConnectionError):
                 self._has_stalled = isinstance(error, TimeoutError)
                 self.release()
         self._upload = None

@@ -9,7 +9,7 @@ PAUSE_S = 60.0  # nginx's client_body_timeout
 
 
 class RequestBody:
-    """The body of a request, read in chunks. If it is incomplete, `fault` has the HTTP status for the client."""
+    """The body of a request, read in chunks. If it is incomplete, `error_status` has the HTTP status for the client."""
 
     def __init__(self, content: BodyContent, *, size_max: int, pause_s: float | None = PAUSE_S) -> None:
         """`size_max` is in bytes; 0: no limit."""
@@ -17,7 +17,7 @@ class RequestBody:
         self._content = content
         self._size_max = size_max
         self.has_begun = False
-        self.fault = 0
+        self.error_status = 0
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
         """Yields the chunks; once. Raises OSError, or ValueError if the body is too large."""
@@ -28,12 +28,12 @@ class RequestBody:
                 async with asyncio.timeout(self._pause_s):
                     chunk = await self._content.readany()
             except OSError as error:
-                self.fault = 408 if isinstance(error, TimeoutError) else 400
+                self.error_status = 408 if isinstance(error, TimeoutError) else 400
                 raise
             if not chunk:
                 return
             size += len(chunk)
             if self._size_max and size > self._size_max:
-                self.fault = 413
+                self.error_status = 413
                 raise ValueError("the body is too large")
             yield chunk

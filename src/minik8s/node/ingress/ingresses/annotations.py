@@ -65,7 +65,7 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
     """Returns the options, and messages about unsupported and invalid annotations."""
     values: dict[str, Any] = {}
     unknown = {name for name in annotations if name.startswith(PREFIX)} - {PREFIX + name for name in _READERS}
-    faults = [f"{name} is not supported, and is ignored" for name in sorted(unknown)]
+    errors = [f"{name} is not supported, and is ignored" for name in sorted(unknown)]
     for name, read in _READERS.items():
         text = annotations.get(PREFIX + name)
         if text is None:
@@ -73,10 +73,10 @@ def parse(annotations: Mapping[str, str]) -> tuple[IngressOptions, list[str]]:
         try:
             values[name.replace("-", "_")] = read(text.strip())
         except ValueError as error:
-            faults.append(f"{PREFIX}{name}: {text!r} is not {error}")
+            errors.append(f"{PREFIX}{name}: {text!r} is not {error}")
             if name in _SOURCE_RANGES:
                 values["is_closed"] = True
-    return IngressOptions(**values), faults
+    return IngressOptions(**values), errors
 
 
 def _switch(text: str) -> bool:

@@ -33,7 +33,7 @@ class RoutingTable(msgspec.Struct, frozen=True):
     default: IngressRoute | None = None
     secrets: dict[str, str] = msgspec.field(default_factory=dict)
     """The Secrets of hosts with TLS, as NAMESPACE/NAME; "" for the default certificate."""
-    faults: dict[str, list[str]] = msgspec.field(default_factory=dict)
+    errors: dict[str, list[str]] = msgspec.field(default_factory=dict)
     """Messages about configuration errors, by Ingress as NAMESPACE/NAME."""
 
     def find(self, host: str, path: str) -> IngressRoute | None:
@@ -73,7 +73,7 @@ def render(
     # The key is whether the Ingress has rules. One without rules takes precedence as the cluster's default.
     defaults: dict[bool, IngressRoute] = {}
     secrets: dict[str, str] = {}
-    faults: dict[str, list[str]] = {}
+    errors: dict[str, list[str]] = {}
     for ingress in ingresses:
         meta, spec = ingress.metadata, ingress.spec
         assert meta is not None and spec is not None
@@ -97,12 +97,12 @@ def render(
             for host in entry.hosts or named or [EVERY_HOST]:
                 secrets.setdefault(host, secret)
         if wrong:
-            faults[f"{meta.namespace}/{meta.name}"] = wrong
+            errors[f"{meta.namespace}/{meta.name}"] = wrong
     for routes in hosts.values():
         routes.sort(key=lambda route: route.rule.precedence())
     for host, routes in lasts.items():
         hosts[host] += routes
-    return RoutingTable(dict(hosts), defaults.get(False) or defaults.get(True), secrets, faults)
+    return RoutingTable(dict(hosts), defaults.get(False) or defaults.get(True), secrets, errors)
 
 
 class _Reader(msgspec.Struct, frozen=True):
@@ -111,7 +111,7 @@ class _Reader(msgspec.Struct, frozen=True):
     namespace: str
     options: IngressOptions
     backends: IngressBackends
-    faults: list[str]
+    errors: list[str]
 
     def routes(self, path: HTTPIngressPath) -> list[IngressRoute]:
         """Returns the route of a path; none if the path is invalid."""
@@ -120,7 +120,7 @@ class _Reader(msgspec.Struct, frozen=True):
         try:
             rule.check()
         except ValueError as error:
-            self.faults.append(f"path {path.path!r}: {error}")
+            self.errors.append(f"path {path.path!r}: {error}")
             return []
         return [IngressRoute(rule, self.endpoints(path.backend), self.options)]
 
@@ -129,5 +129,5 @@ class _Reader(msgspec.Struct, frozen=True):
         try:
             return self.backends.find(self.namespace, backend)
         except LookupError as error:
-            self.faults.append(str(error))
+            self.errors.append(str(error))
             return ()

@@ -58,12 +58,12 @@ class IngressStatusWriter:
             self._queue.add(key)
         await self._controller.run()
 
-    def _emit(self, ingress: Ingress, faults: list[str]) -> None:
+    def _emit(self, ingress: Ingress, errors: list[str]) -> None:
         # Objects in a list do not contain their kind.
         about = msgspec.structs.replace(ingress, apiVersion=INGRESSES.api_version, kind=INGRESSES.name)
         self._events.event(about, NORMAL, "Sync", "Scheduled for sync")
-        for fault in faults:
-            self._events.event(about, WARNING, "Misconfigured", fault)
+        for error in errors:
+            self._events.event(about, WARNING, "Misconfigured", error)
 
     async def _reconcile(self, key: str, writes: Writes) -> None:
         ingress = self._ingresses.get(key)

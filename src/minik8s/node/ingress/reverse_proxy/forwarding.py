@@ -34,8 +34,8 @@ async def forward(client: ClientRequest, upstream: Upstream, target: Target, req
     try:
         response = await upstream.ask(target, request, client.inform)
     except (OSError, ValueError) as error:
-        if request.body and request.body.fault:
-            return refusal(request.body.fault)
+        if request.body and request.body.error_status:
+            return refusal(request.body.error_status)
         log.info("no response from the backend", host=request.authority, path=request.target, error=str(error))
         return refusal(504 if isinstance(error, TimeoutError) else 502)
     protocol = response.headers.get("Upgrade", request.upgrade)

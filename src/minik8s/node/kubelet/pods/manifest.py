@@ -52,15 +52,15 @@ def static_pod(document: Any, place: ManifestSource) -> Pod:
     if meta is None or spec is None or not spec.containers:
         raise ManifestError("it must have metadata, and a spec with containers")
     meta.namespace = meta.namespace or "default"
-    faults = [f"metadata.name: {fault}" for fault in dns_subdomain_faults(meta.name or "")]
-    faults += [f"metadata.namespace: {fault}" for fault in dns_label_faults(meta.namespace)]
+    errors = [f"metadata.name: {error}" for error in dns_subdomain_faults(meta.name or "")]
+    errors += [f"metadata.namespace: {error}" for error in dns_label_faults(meta.namespace)]
     for container in all_containers(pod):
-        faults += [f'name of container "{container.name}": {fault}' for fault in dns_label_faults(container.name)]
+        errors += [f'name of container "{container.name}": {error}' for error in dns_label_faults(container.name)]
         container.terminationMessagePath = container.terminationMessagePath or "/dev/termination-log"
     if kinds := _references(pod):
-        faults.append(f"static pods may not reference {', '.join(kinds)}")
-    if faults:
-        raise ManifestError("; ".join(faults))
+        errors.append(f"static pods may not reference {', '.join(kinds)}")
+    if errors:
+        raise ManifestError("; ".join(errors))
     try:
         _spell_amounts(pod)
         _rehearse(pod)

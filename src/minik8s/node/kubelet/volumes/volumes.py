@@ -199,11 +199,13 @@ def mounts(
         source = volume.persistentVolumeClaim or volume.nfs or volume.iscsi
         is_readonly = mount.readOnly or (source and source.readOnly)
         # As upstream, containers cannot write to volumes from API objects or images.
-        is_told = volume.configMap or volume.secret or volume.downwardAPI or volume.projected or volume.image
+        has_generated_content = (
+            volume.configMap or volume.secret or volume.downwardAPI or volume.projected or volume.image
+        )
         directory_mount = DirectoryMount(
             mount.mountPath,
             "",
-            bool(is_readonly or is_told),
+            bool(is_readonly or has_generated_content),
             is_recursive=is_recursive_readonly(mount, has_recursive_readonly),
             propagation=mount.mountPropagation or "None",
         )
@@ -222,7 +224,7 @@ def mounts(
             elif sub_path:
                 marked = sub_paths.marked(path, sub_path)
                 # Only the kubelet makes links in volumes of API objects, and each update changes their targets.
-                source_path = str(path / sub_path) if is_told else marked
+                source_path = str(path / sub_path) if has_generated_content else marked
         except sub_paths.OutsideOfVolume:
             raise VolumeError(f'subPath "{sub_path}" must stay within its volume') from None
         except OSError as error:  # for example, because the volume is read-only

@@ -55,16 +55,16 @@ def lay_out(bundle: Bundle, *, has_proc: bool) -> None:
     mounts = _mounts(bundle)
     if any(mount.target == Path("/") for mount in mounts):
         raise invalid('mount path "/" is the container\'s root')
-    rooms: dict[Path, bool] = {}
+    mount_points: dict[Path, bool] = {}
     for index, mount in enumerate(mounts):
         if not mount.source.exists():
             mount.source.mkdir(parents=True)  # as in containerd
-        _make_room(mount.path, mount.source.is_dir(), mounts[:index], rooms)
+        _make_room(mount.path, mount.source.is_dir(), mounts[:index], mount_points)
     cwd = Path("/", bundle.config.working_dir)
     if _inside(cwd, mounts) or not os.access(cwd, os.F_OK):
-        _make_room(cwd, True, mounts, rooms)
+        _make_room(cwd, True, mounts, mount_points)
     # First mount the entry that contains `rootfs` itself. Later it would contain, and so duplicate, all other mounts.
-    host = sorted(frame(Path("/"), root, rooms), key=lambda pair: not root.is_relative_to(pair[0]))
+    host = sorted(frame(Path("/"), root, mount_points), key=lambda pair: not root.is_relative_to(pair[0]))
     lines = [_line(root, root, "bind")]
     for source, place in host:
         is_own = has_proc and source == PROC
@@ -98,19 +98,19 @@ def frame(source: Path, place: Path, rooms: Mapping[Path, bool]) -> Iterator[tup
     `rooms` are the mount points below `source`, with whether each is a directory.
     """
     place.mkdir(exist_ok=True)
-    names = {room.relative_to(source).parts[0] for room in rooms}
+    names = {point.relative_to(source).parts[0] for point in rooms}
     if os.access(source, os.R_OK | os.X_OK) and source.is_dir():
         place.chmod(source.stat().st_mode & 0o1777 | 0o700)
         names.update(entry.name for entry in source.iterdir() if not _CONSOLE.fullmatch(str(entry)))
     for name in names:
         entry = source / name
-        here = {room: is_directory for room, is_directory in rooms.items() if room.is_relative_to(entry)}
+        here = {point: is_directory for point, is_directory in rooms.items() if point.is_relative_to(entry)}
         if here.keys() == {entry}:
             _make(place / name, is_directory=here[entry])
         elif entry.is_symlink():
             (place / name).symlink_to(entry.readlink())
-        elif not all(os.access(room, os.F_OK) for room in here):
-            yield from frame(entry, place / name, {room: kind for room, kind in here.items() if room != entry})
+        elif not all(os.access(point, os.F_OK) for point in here):
+            yield from frame(entry, place / name, {point: kind for point, kind in here.items() if point != entry})
         elif os.access(entry, os.F_OK):
             _make(place / name, is_directory=entry.is_dir())
             yield entry, place / name
@@ -137,12 +137,12 @@ def _inside(path: Path, mounts: Sequence[BindMount]) -> Path | None:
     return None
 
 
-def _make_room(path: Path, is_directory: bool, mounts: Sequence[BindMount], rooms: dict[Path, bool]) -> None:
-    """Adds a mount point to `rooms`, or creates it in the mount that contains it, as runc does."""
+def _make_room(path: Path, is_directory: bool, mounts: Sequence[BindMount], mount_points: dict[Path, bool]) -> None:
+    """Adds a mount point to `mount_points`, or creates it in the mount that contains it, as runc does."""
     if within := _inside(path, mounts):
         _make(within, is_directory=is_directory)
     else:
-        rooms[path.resolve()] = is_directory
+        mount_points[path.resolve()] = is_directory
 
 
 def _make(place: Path, *, is_directory: bool) -> None:

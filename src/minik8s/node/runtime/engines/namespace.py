@@ -72,13 +72,13 @@ def find(scratch: Path, *, has_view: bool) -> Namespaces | str:
 
     Blocks.
     """
-    faults = []
+    errors = []
     for has_proc, is_user in itertools.product((True, False), (False, True)):
         namespaces = Namespaces(has_view, has_proc, is_user)
-        if not (fault := _try(namespaces, scratch)):
+        if not (error := _try(namespaces, scratch)):
             return namespaces
-        faults.append(fault)
-    return faults[1]
+        errors.append(error)
+    return errors[1]
 
 
 def join_program(pid: int, cwd: Path) -> list[str]:

@@ -66,8 +66,8 @@ class ProcessEngine:
         self._is_guarded = False
         self.warnings: Mapping[str, str] = {}
         if isinstance(namespaces, str):
-            self._is_guarded = not (fault := signal_guard.find())
-            left = f"including process 1 ({fault})" if fault else "except process 1"
+            self._is_guarded = not (error := signal_guard.find())
+            left = f"including process 1 ({error})" if error else "except process 1"
             self.warnings = {
                 "NoPidNamespaces": f"{EXPOSED}, {left}: this host does not allow PID namespaces: {namespaces}"
             }

@@ -25,14 +25,14 @@ class Readable(Protocol):
 class _Unpacked:
     """A decompressor that raises ValueError for damaged data, whatever its library raises."""
 
-    def __init__(self, file: object, *faults: type[Exception]) -> None:
+    def __init__(self, file: object, *errors: type[Exception]) -> None:
         self._file = cast(BinaryIO, file)
-        self._faults = faults
+        self._errors = errors
 
     def read(self, size: int) -> bytes:
         try:
             return self._file.read(size)
-        except self._faults as error:
+        except self._errors as error:
             raise ValueError(str(error)) from error
 
 

@@ -26,19 +26,19 @@ def owner(image: str, daemons: Sequence[str]) -> str:
 
     Raises RuntimeFault with their error messages, and OSError.
     """
-    faults = []
+    errors = []
     for daemon in daemons:
         line = [daemon, "image", "inspect", "--format", "{{.Id}}", "--", image]
         try:
             done = subprocess.run(line, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False)
         except subprocess.TimeoutExpired:
-            faults.append(f"{daemon} does not respond")
+            errors.append(f"{daemon} does not respond")
             continue
         if done.returncode == 0:
             return daemon
-        faults.append(f"{daemon}: {done.stderr.strip()[:_WORDS_CHARS_MAX] or f'exit code {done.returncode}'}")
+        errors.append(f"{daemon}: {done.stderr.strip()[:_WORDS_CHARS_MAX] or f'exit code {done.returncode}'}")
     nobody = f'there is no file "{image}", and neither docker nor podman is installed'
-    raise failed("; ".join(faults) or nobody)
+    raise failed("; ".join(errors) or nobody)
 
 
 @contextlib.contextmanager

@@ -33,7 +33,7 @@ class RegistryCredentials:
     password: str = field(default="", repr=False)
     identity_token: str = field(default="", repr=False)  # exchanged for a token of each repository
     registry_token: str = field(default="", repr=False)  # sent unchanged
-    fault: str = ""  # why credentials could not be read
+    error: str = ""  # why credentials could not be read
 
 
 ANONYMOUS = RegistryCredentials()
@@ -85,7 +85,7 @@ class Logins:
                 credentials = await asyncio.to_thread(_run_helper, helper, key or _address(name))
             else:
                 credentials = _decoded(config.auths[key]) if key else ANONYMOUS
-            if credentials.fault:
+            if credentials.error:
                 nobody = credentials
             elif credentials != nobody:
                 return credentials
@@ -132,7 +132,7 @@ def _decoded(entry: _Entry) -> RegistryCredentials:
         try:
             username, password = decode(entry.auth)
         except ValueError as error:
-            return RegistryCredentials(fault=f"the registry's login cannot be read: it is {error}")
+            return RegistryCredentials(error=f"the registry's login cannot be read: it is {error}")
     if entry.identity_token:
         return RegistryCredentials(identity_token=entry.identity_token)
     return RegistryCredentials(username, password, registry_token=entry.registry_token)
@@ -147,12 +147,12 @@ def _run_helper(helper: str, address: str) -> RegistryCredentials:
         if done.returncode:
             message = (done.stdout or done.stderr).decode(errors="replace").strip()[:200]
             is_unknown = "credentials not found" in message  # the message of all helpers
-            return ANONYMOUS if is_unknown else RegistryCredentials(fault=f"{program}: {message or done.returncode}")
+            return ANONYMOUS if is_unknown else RegistryCredentials(error=f"{program}: {message or done.returncode}")
         answer = msgspec.json.decode(done.stdout, type=_Answer)
     except FileNotFoundError:
-        return RegistryCredentials(fault=f"{program}: executable file not found in $PATH")
+        return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
     except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError) as error:
-        return RegistryCredentials(fault=f"{program}: {error}")
+        return RegistryCredentials(error=f"{program}: {error}")
     if answer.username == "<token>":
         return RegistryCredentials(identity_token=answer.secret)
     return RegistryCredentials(answer.username, answer.secret)

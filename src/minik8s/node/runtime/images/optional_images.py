@@ -27,12 +27,12 @@ class OptionalImages:
             return self._names.pull_image(request)
         try:
             return await self._images.pull_image(request)
-        except RuntimeFault as fault:
+        except RuntimeFault as error:
             if not (command := request.image.annotations[COMMAND]):
                 raise
             # The mistake may be in the command instead of the image name.
             why = f'the image is needed because "{command}" is not a program of this machine'
-            raise RuntimeFault(fault.code, f"{fault.message} ({why})") from fault
+            raise RuntimeFault(error.code, f"{error.message} ({why})") from error
 
     def image_status(self, request: cri.ImageStatusRequest) -> cri.ImageStatusResponse:
         if self._is_needed(request.image):

@@ -104,8 +104,8 @@ class RegistryClient:
             async with self._request("HEAD", f"manifests/{tag}", _ACCEPTED) as response:
                 digest = response.headers.get("Docker-Content-Digest", "")
                 return digest if DIGEST.fullmatch(digest) else ""
-        except RegistryError as fault:
-            if fault.weight != REFUSED or isinstance(fault, AccessDenied | TooManyRequests):
+        except RegistryError as error:
+            if error.weight != REFUSED or isinstance(error, AccessDenied | TooManyRequests):
                 raise
             return ""  # Some servers do not support HEAD, and responses to HEAD contain no reason.
 
@@ -178,7 +178,7 @@ class RegistryClient:
                 return f"Bearer {await self._token(challenge.parameters, credentials)}"
             if challenge.scheme == "basic" and credentials.username:
                 return _basic(credentials)
-        raise _denied(offered, credentials.fault or "authorization failed: no basic auth credentials")
+        raise _denied(offered, credentials.error or "authorization failed: no basic auth credentials")
 
     async def _token(self, challenge: Mapping[str, str], credentials: RegistryCredentials) -> str:
         realm = challenge.get("realm", "")
@@ -199,8 +199,8 @@ class RegistryClient:
             if response.status != HTTPStatus.OK:
                 kind = "oauth" if credentials.identity_token or credentials.username else "anonymous"
                 message = f"failed to authorize: failed to fetch {kind} token: {await _status(response, realm)}"
-                if credentials.fault:
-                    message = f"{message}: {credentials.fault}"
+                if credentials.error:
+                    message = f"{message}: {credentials.error}"
                 raise AccessDenied(message, wait_s=_wait_s(response))
             try:
                 answer = msgspec.json.decode(await read_whole(response, _TOKEN_BYTES_MAX), type=_Token)

@@ -63,9 +63,9 @@ class Repository:
             digest = await self._try_registries(
                 ask, lambda host: host.pulls and (host.resolves or bool(self._reference.digest))
             )
-        except RuntimeFault as fault:
-            message = f'failed to resolve reference "{self._reference}": {fault.message}'
-            raise RuntimeFault(fault.code, message) from fault
+        except RuntimeFault as error:
+            message = f'failed to resolve reference "{self._reference}": {error.message}'
+            raise RuntimeFault(error.code, message) from error
         return self._reference.digest or digest
 
     async def manifest(self, digest: str) -> bytes:
@@ -106,20 +106,20 @@ class Repository:
             has_answered = False
             for registry in registries:
                 try:
-                    if fault := self._gone.get(registry):
-                        raise fault
+                    if error := self._gone.get(registry):
+                        raise error
                     return await attempt(registry)
-                except RegistryError as fault:
-                    if fault.weight > worst.weight:
-                        worst = fault
-                    if fault.is_gone:
-                        self._gone[registry] = fault
-                    elif fault.wait_s is not None:
-                        later.append((registry, fault.wait_s))
+                except RegistryError as error:
+                    if error.weight > worst.weight:
+                        worst = error
+                    if error.is_gone:
+                        self._gone[registry] = error
+                    elif error.wait_s is not None:
+                        later.append((registry, error.wait_s))
                     elif registry.host.is_own:
                         has_answered = True
                     if not registry.host.is_own:
-                        log.info("mirror failed", url=registry.host.url, error=str(fault))
+                        log.info("mirror failed", url=registry.host.url, error=str(error))
             # On loopback a registry is tried with HTTP and HTTPS, and closes connections of the wrong kind.
             if has_answered:
                 later = [(registry, asked_s) for registry, asked_s in later if not registry.host.is_own]

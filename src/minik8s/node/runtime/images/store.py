@@ -90,9 +90,9 @@ class ImageStore:
                     digest = await repository.resolve()
                     image_id = await self._add(repository, digest, scratch, progress)
                 return self._name(image_id, sorted({str(reference), f"{reference.name}@{digest}"}))
-        except RuntimeFault as fault:
-            message = f'failed to pull and unpack image "{reference}": {fault.message}'
-            raise RuntimeFault(fault.code, message) from fault
+        except RuntimeFault as error:
+            message = f'failed to pull and unpack image "{reference}": {error.message}'
+            raise RuntimeFault(error.code, message) from error
 
     async def load(self, source: Path | BinaryIO, name: str = "") -> builtins.list[Image]:
         """Loads all images of an archive. `name` is for an archive with one image without a name."""

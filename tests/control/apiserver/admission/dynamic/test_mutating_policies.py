@@ -141,7 +141,7 @@ async def test_parameters_and_variables_are_seen():
         assert made["data"]["k"] == "v-x"
 
 
-FAULTS = {
+ERRORS = {
     "none": (policy(), "spec.mutations", "must contain at least one item"),
     "list": (policy("1"), "spec.mutations[0].applyConfiguration.expression", "must evaluate to Object but got int"),
     "type": (policy("Other{}"), "spec.mutations[0].applyConfiguration.expression", "undeclared reference to 'Other'"),
@@ -154,10 +154,10 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("case", FAULTS)
+@pytest.mark.parametrize("case", ERRORS)
 @scenario
 async def test_policies_that_cannot_work_are_refused_when_they_are_written(case):
-    definition, path, message = FAULTS[case]
+    definition, path, message = ERRORS[case]
     async with local_api() as api:
         error = await refused(put(api, "mutatingadmissionpolicies", definition))
         assert error.code == 422

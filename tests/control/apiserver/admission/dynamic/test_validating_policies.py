@@ -274,7 +274,7 @@ async def test_authorizer_variable_checks_the_requesting_user(api, client):
     assert "denied request: no:" in error.message
 
 
-FAULTS = {
+ERRORS = {
     "syntax": (
         policy("object.x =="),
         "spec.validations[0].expression",
@@ -313,10 +313,10 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("case", FAULTS)
+@pytest.mark.parametrize("case", ERRORS)
 @scenario
 async def test_policies_that_cannot_work_are_refused_when_they_are_written(case):
-    definition, path, message = FAULTS[case]
+    definition, path, message = ERRORS[case]
     async with local_api() as api:
         error = await refused(put(api, "validatingadmissionpolicies", definition))
         assert error.code == 422

@@ -123,9 +123,9 @@ async def ask(port: int, host: str, path: str, **headers: str) -> dict[str, Any]
     writer.close()
     status, *received = head.decode().split("\r\n")
     kept = {line for line in received if line.partition(":")[0] in ("Location", "Set-Cookie", "Via", "X")}
-    told = json.loads(body) if body.startswith(b"{") else {}
-    told["headers"] = sorted(told.get("headers", ()))
-    return {"status": status.split()[1], "response": kept, **told}
+    echoed = json.loads(body) if body.startswith(b"{") else {}
+    echoed["headers"] = sorted(echoed.get("headers", ()))
+    return {"status": status.split()[1], "response": kept, **echoed}
 
 
 @contextlib.asynccontextmanager

@@ -24,17 +24,17 @@ NAME = "disks.example.com"
 
 
 class Registrar:
-    """What registers a driver; `told` is what kubelets answered."""
+    """What registers a driver; `responses` is what kubelets answered."""
 
     def __init__(self, type_="CSIPlugin", versions=("1.0.0",), endpoint="") -> None:
         self.info = registration.PluginInfo(type=type_, name=NAME, supported_versions=versions, endpoint=endpoint)
-        self.told: list[str] = []
+        self.responses: list[str] = []
 
     def GetInfo(self, request):
         return self.info
 
     def NotifyRegistrationStatus(self, status):
-        self.told.append(status.error or "registered")
+        self.responses.append(status.error or "registered")
         return registration.RegistrationStatusResponse()
 
 
@@ -64,7 +64,7 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
             async with serving(tmp_path / "folder/a.sock", services(registrar, driver)):
                 await registry.look()
                 await registry.look()  # nothing new
-                assert registrar.told == ["registered"] and [*registry.drivers] == [NAME]
+                assert registrar.responses == ["registered"] and [*registry.drivers] == [NAME]
                 csinode = await admin.get(CSINODES, "n1")
                 [entry] = csinode.spec.drivers
                 assert (entry.name, entry.nodeID, entry.topologyKeys) == (NAME, "n-1", ["example.com/rack"])
@@ -84,7 +84,7 @@ def test_a_driver_is_in_the_csinode_while_its_socket_is_there(tmp_path):
             ):
                 async with serving(tmp_path / "b.sock", services(registrar, driver)):
                     await registry.look()
-                    assert len(registrar.told) == 1 and why in registrar.told[0]
+                    assert len(registrar.responses) == 1 and why in registrar.responses[0]
                 await registry.look()
             assert (await admin.get(CSINODES, "n1")).spec.drivers == []
 

@@ -178,8 +178,8 @@ def test_crash_at_any_call_is_recovered(tmp_path, victim, is_done, abilities, mo
             while True:
                 try:
                     return await step()
-                except DriverFault as fault:
-                    assert fault.is_passing
+                except DriverFault as error:
+                    assert error.is_passing
                 except Crash:
                     node.start()
                     assert await node.volumes.load() <= {"u1"}
@@ -243,11 +243,11 @@ def test_a_pod_ends_though_a_driver_cannot_unstage_its_volume_yet(root, tmp_path
         driver = StrictDriver(tmp_path / "data")
         node, found = Node(root, driver, with_attachment()), behind(**mode)
         await node.volumes.set_up(user(), {"v": found})
-        faults = [CsiConnectionError("INVALID_ARGUMENT", "it is busy")] * 2
+        errors = [CsiConnectionError("INVALID_ARGUMENT", "it is busy")] * 2
 
         def refuse(request):
-            if faults:
-                raise faults.pop()
+            if errors:
+                raise errors.pop()
             return StrictDriver.NodeUnstageVolume(driver, request)
 
         driver.NodeUnstageVolume = refuse
@@ -505,9 +505,9 @@ def test_driver_gets_the_pod_info_that_its_csidriver_requests(root, tmp_path):
         await node.volumes.set_up(pod, {})
         await node.volumes.set_up(pod, {}, is_refresh=True)  # with new tokens, if they have changed
         assert calls(node.driver) == ["PublishVolume", "PublishVolume"]
-        told = dict(node.driver.made(csi.NodePublishVolumeRequest)[0].volume_context)
-        assert json.loads(told.pop("csi.storage.k8s.io/serviceAccount.tokens"))["vault"]["token"] == "t"
-        assert told == {
+        context = dict(node.driver.made(csi.NodePublishVolumeRequest)[0].volume_context)
+        assert json.loads(context.pop("csi.storage.k8s.io/serviceAccount.tokens"))["vault"]["token"] == "t"
+        assert context == {
             "a": "b",
             "csi.storage.k8s.io/pod.name": "web",
             "csi.storage.k8s.io/pod.namespace": "default",

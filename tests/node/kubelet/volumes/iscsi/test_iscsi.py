@@ -110,14 +110,14 @@ def test_chap_credentials_are_passed_to_iscsiadm(machine):
         made = volume("pv-1", phase="Bound", hostPath=None, iscsi=source, claimRef=held())
         behind = ClaimWithVolume(claim(status={"phase": "Bound", "capacity": {"storage": "1Gi"}}), made)
         await node.volumes.set_up(user(), {"v": behind})
-        own, told = "192.0.2.1:3260:pv-1", run()
-        settings = [line for line in told if line.startswith("iscsiadm -m iface") and "update" in line]
+        own, calls = "192.0.2.1:3260:pv-1", run()
+        settings = [line for line in calls if line.startswith("iscsiadm -m iface") and "update" in line]
         assert settings == [
             f"iscsiadm -m iface -I {own} -o update -n iface.initiatorname -v iqn.2026-01.com.example:me",
             f"iscsiadm -m iface -I {own} -o update -n iface.transport_name -v tcp",
         ]
         password = f"{NODE} {own} -o update -n node.session.auth.password -v secret"
-        assert told.index(password) < told.index(f"{NODE} {own} --login")
+        assert calls.index(password) < calls.index(f"{NODE} {own} --login")
         await node.volumes.release("u1")
         assert run()[-1] == f"iscsiadm -m iface -I {own} -o delete"
 

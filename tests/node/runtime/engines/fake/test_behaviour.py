@@ -8,7 +8,7 @@ from minik8s.node.runtime.errors import RuntimeFault
 ONCE = {"minik8s.io/restart-policy": "OnFailure"}
 
 
-def told(**annotations: str) -> dict[str, str]:
+def annotated(**annotations: str) -> dict[str, str]:
     return {f"fake.minik8s.io/{key.replace('_', '-')}": value for key, value in annotations.items()}
 
 
@@ -17,20 +17,20 @@ def told(**annotations: str) -> dict[str, str]:
     [
         ({}, {}, 0, FakeBehaviour()),
         (ONCE, {}, 0, FakeBehaviour(runs_s=0)),
-        ({}, told(exit_code="3"), 7, FakeBehaviour(runs_s=0, exit_code=3, exits_at_start=True)),
-        (ONCE, told(exit_after_seconds="30"), 0, FakeBehaviour(runs_s=30)),
-        ({}, told(exit_code="1", exit_after_seconds="5", times="2"), 1, FakeBehaviour(runs_s=5, exit_code=1)),
-        ({}, told(exit_code="1", exit_after_seconds="5", times="2"), 2, FakeBehaviour()),
-        ({}, told(start_error="no device"), 0, FakeBehaviour(start_error="no device")),
-        ({}, told(start_error="no device", times="1"), 1, FakeBehaviour()),
-        (ONCE, told(cpu="0.25", memory="1Ki"), 0, FakeBehaviour(runs_s=0, cpu_milli=250, memory_bytes=1024)),
+        ({}, annotated(exit_code="3"), 7, FakeBehaviour(runs_s=0, exit_code=3, exits_at_start=True)),
+        (ONCE, annotated(exit_after_seconds="30"), 0, FakeBehaviour(runs_s=30)),
+        ({}, annotated(exit_code="1", exit_after_seconds="5", times="2"), 1, FakeBehaviour(runs_s=5, exit_code=1)),
+        ({}, annotated(exit_code="1", exit_after_seconds="5", times="2"), 2, FakeBehaviour()),
+        ({}, annotated(start_error="no device"), 0, FakeBehaviour(start_error="no device")),
+        ({}, annotated(start_error="no device", times="1"), 1, FakeBehaviour()),
+        (ONCE, annotated(cpu="0.25", memory="1Ki"), 0, FakeBehaviour(runs_s=0, cpu_milli=250, memory_bytes=1024)),
         (
             {},
-            {"c.fake.minik8s.io/exit-code": "4"} | told(exit_code="5"),
+            {"c.fake.minik8s.io/exit-code": "4"} | annotated(exit_code="5"),
             0,
             FakeBehaviour(runs_s=0, exit_code=4, exits_at_start=True),
         ),
-        (ONCE, told(completion="never"), 0, FakeBehaviour()),
+        (ONCE, annotated(completion="never"), 0, FakeBehaviour()),
         ({}, {"other.fake.minik8s.io/exit-code": "4"}, 0, FakeBehaviour()),
     ],
 )
@@ -39,7 +39,7 @@ def test_container_follows_the_annotations_of_its_pod(of_container, of_pod, atte
 
 
 def test_containers_without_annotations_have_default_metrics():
-    assert assign("c", 0, {}, told(cpu="900m")).memory_bytes > 0
+    assert assign("c", 0, {}, annotated(cpu="900m")).memory_bytes > 0
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_containers_without_annotations_have_default_metrics():
 )
 def test_non_numeric_annotation_is_rejected_by_name(annotation, value, most):
     with pytest.raises(RuntimeFault) as caught:
-        assign("c", 0, {}, told(**{annotation: value}))
+        assign("c", 0, {}, annotated(**{annotation: value}))
     name = annotation.replace("_", "-")
     assert (
         caught.value.message == f'annotation fake.minik8s.io/{name}: "{value}" is not a whole number from 0 to {most}'

@@ -33,7 +33,7 @@ def write(path: Path, document: object) -> None:
     path.write_text(json.dumps(document))
 
 
-def told(tmp_path: Path) -> list[str]:
+def plugin_inputs(tmp_path: Path) -> list[str]:
     """The `prevResult` each call had, by the plugin that made it."""
     lines = (tmp_path / "told").read_text().splitlines()
     return [json.loads(line).get("prevResult", {}).get("from", "") for line in lines]
@@ -48,7 +48,7 @@ def test_each_plugin_gets_the_previous_result(tmp_path, network):
     network.delete(POD, record)  # again: nothing to do
     called = (tmp_path / "called").read_text().splitlines()
     assert called == ["ADD first", "ADD second", "CHECK first", "CHECK second", "DEL second", "DEL first"]
-    assert told(tmp_path) == ["", "first", "second", "second", "second", "second"]
+    assert plugin_inputs(tmp_path) == ["", "first", "second", "second", "second", "second"]
 
 
 def test_remains_of_a_failed_add_can_be_deleted(tmp_path, network):
@@ -85,14 +85,14 @@ def test_first_config_file_is_used_and_a_broken_one_is_reported(tmp_path, networ
 
 
 @pytest.mark.parametrize(
-    ("version", "fault"),
+    ("version", "error"),
     [("1.1.0", ""), ("9.0.0", "the built-in CNI plugin host-local does not support CNI version 9.0.0")],
 )
-def test_a_node_whose_plugins_do_not_know_the_version_is_not_ready(tmp_path, network, version, fault):
+def test_a_node_whose_plugins_do_not_know_the_version_is_not_ready(tmp_path, network, version, error):
     addresses = {"subnet": "10.4.1.0/24", "dataDir": str(tmp_path / "addresses")}
     write(tmp_path / "conf/00-b.conf", {"name": "b", "type": "host-local", "cniVersion": version, "ipam": addresses})
-    assert network.fault().partition(":")[0] == fault
-    if not fault:
+    assert network.fault().partition(":")[0] == error
+    if not error:
         assert network.add(POD, tmp_path / "cni.json") == ("10.4.1.2",)
 
 

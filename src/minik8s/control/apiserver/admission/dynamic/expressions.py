@@ -113,11 +113,11 @@ class Conditions:
     """
 
     programs: list[tuple[str, Program]] = field(default_factory=list)
-    fault: CelError | None = None  # of a condition that does not compile
+    compile_error: CelError | None = None  # of a condition that does not compile
 
     async def hold(self, scope: ExpressionScope) -> bool:
         """Whether the request matches all conditions. Raises CelError."""
-        failure = self.fault
+        failure = self.compile_error
         for name, program in self.programs:
             try:
                 value = await scope.evaluate(program)
@@ -144,5 +144,5 @@ def compile_conditions(
                 (condition.get("name", ""), compile_over(condition.get("expression", ""), names, variables))
             )
         except CelError as error:
-            compiled.fault = compiled.fault or error
+            compiled.compile_error = compiled.compile_error or error
     return compiled

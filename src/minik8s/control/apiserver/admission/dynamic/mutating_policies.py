@@ -49,7 +49,9 @@ def parse(document: Document) -> MutatingPolicy:
         )
     except CelError as error:
         return MutatingPolicy(
-            AdmissionPolicy(policy.name, policy.spec, policy.conditions, policy.variables, policy.fault or error)
+            AdmissionPolicy(
+                policy.name, policy.spec, policy.conditions, policy.variables, policy.compile_error or error
+            )
         )
     return MutatingPolicy(policy, mutations)
 

@@ -43,7 +43,7 @@ class AdmissionPolicy(msgspec.Struct, frozen=True):
     spec: Document
     conditions: Conditions
     variables: tuple[Variable, ...]
-    fault: CelError | None  # of an expression that does not compile; validation normally prevents this
+    compile_error: CelError | None  # of an expression that does not compile; validation normally prevents this
 
     @property
     def ignores_failure(self) -> bool:
@@ -59,7 +59,7 @@ def parse_policy(document: Document) -> AdmissionPolicy:
     """Parses the common fields of an admission policy."""
     spec = document.get("spec", {})
     variables: list[Variable] = []
-    fault: CelError | None = None
+    problem: CelError | None = None
     for each in spec.get("variables", ()):
         try:
             variable_names = [variable.name for variable in variables]
@@ -67,10 +67,10 @@ def parse_policy(document: Document) -> AdmissionPolicy:
                 Variable(each.get("name", ""), compile_over(each.get("expression", ""), POLICY_NAMES, variable_names))
             )
         except CelError as error:
-            fault = fault or error
+            problem = problem or error
     names = [variable.name for variable in variables]
     conditions = compile_conditions(spec.get("matchConditions", ()), POLICY_NAMES, names)
-    return AdmissionPolicy(document["metadata"]["name"], spec, conditions, tuple(variables), fault)
+    return AdmissionPolicy(document["metadata"]["name"], spec, conditions, tuple(variables), problem)
 
 
 class AdmissionPolicyBinding(msgspec.Struct, frozen=True):
@@ -135,8 +135,8 @@ class Policies(msgspec.Struct, frozen=True):
                 )
                 scope.define(policy.variables)
                 try:
-                    if policy.fault:
-                        raise policy.fault
+                    if policy.compile_error:
+                        raise policy.compile_error
                     if not await policy.conditions.hold(scope):
                         continue
                 except CelError as error:

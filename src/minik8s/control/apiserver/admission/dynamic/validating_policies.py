@@ -72,7 +72,9 @@ def parse(document: Document) -> ValidatingPolicy:
         )
     except CelError as error:
         return ValidatingPolicy(
-            AdmissionPolicy(policy.name, policy.spec, policy.conditions, policy.variables, policy.fault or error)
+            AdmissionPolicy(
+                policy.name, policy.spec, policy.conditions, policy.variables, policy.compile_error or error
+            )
         )
     return ValidatingPolicy(policy, rules, audits)
 

@@ -108,7 +108,7 @@ class _WebhookPlugin:
         if version is None or not await matching.selects(config, document, attributes):
             return None
         shown = await show(version, document, attributes)
-        if hook.conditions.programs or hook.conditions.fault:
+        if hook.conditions.programs or hook.conditions.compile_error:
             try:
                 if not await hook.conditions.hold(ExpressionScope(shown, attributes, self._means.authorizer)):
                     return None

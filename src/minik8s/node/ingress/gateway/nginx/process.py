@@ -97,18 +97,18 @@ class NginxProcess:
     ) -> None:
         """Reads the messages of a process until it ends. `ready` is set when it serves, or fails."""
         assert process.stderr
-        fault = "nginx ended"
+        error = "nginx ended"
         async for line in process.stderr:
             if _READY in line and not ready.done():
                 ready.set_result(None)
             elif b"[emerg]" in line or b"[alert]" in line:
-                fault = line.decode(errors="replace").strip()
-                log.warning("nginx reports a problem", line=fault)
+                error = line.decode(errors="replace").strip()
+                log.warning("nginx reports a problem", line=error)
             elif b"[error]" in line:
                 log.info("nginx reports an error", line=line.decode(errors="replace").strip())
         await process.wait()
         if not ready.done():
-            ready.set_exception(OSError(0, fault))
+            ready.set_exception(OSError(0, error))
         del self._tasks[process]
         directory.cleanup()
         if process is self._current:

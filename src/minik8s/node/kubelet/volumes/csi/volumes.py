@@ -268,8 +268,8 @@ class DriverVolumes:
             )
             try:
                 await _call(plugin, use, staged)
-            except DriverFault as fault:
-                if not fault.is_passing:
+            except DriverFault as error:
+                if not error.is_passing:
                     await self._forget_refused(use)
                 raise
         parameters = await self._volume_data(pod, source, about)
@@ -293,13 +293,13 @@ class DriverVolumes:
         """Returns the publish context of a volume, once it is attached. Raises DriverFault or StatusError."""
         try:
             return await self._attachments.context(use)
-        except DriverFault as fault:
+        except DriverFault as error:
             if not update_period_s(about) or not await self._attachments.is_full(use):
                 raise
             await self._registry.update(use.driver)  # Updates the limit that the scheduler uses.
             why = "Node has reached its volume attachment limit, rejecting pod"
-            verdict = PodRejection("VolumeAttachmentLimitExceeded", f"{why}. {fault}")
-            raise DriverFault("MountVolume.WaitForAttach", use.name, why, verdict=verdict) from fault
+            verdict = PodRejection("VolumeAttachmentLimitExceeded", f"{why}. {error}")
+            raise DriverFault("MountVolume.WaitForAttach", use.name, why, verdict=verdict) from error
 
     async def _volume_data(self, pod: Pod, source: CsiVolumeSource, about: CSIDriver | None) -> _VolumeData:
         """Returns the volume context and secrets, with data about the pod if the driver requests it."""
@@ -378,14 +378,14 @@ class DriverVolumes:
                 await self._write_status(claim, change)
             try:
                 await _call(plugin, use, request)
-            except DriverFault as fault:
-                refusal = fault.__cause__
+            except DriverFault as error:
+                refusal = error.__cause__
                 if isinstance(refusal, CsiConnectionError) and refusal.is_final:
                     await self._report_refused_growth(use, claim, size, refusal)
                     # The driver cannot expand volumes that are in use; pods can use it with its old size.
                     if refusal.code == "FAILED_PRECONDITION":
                         log.info(
-                            "the driver cannot expand the volume while it is in use", volume=use.name, error=str(fault)
+                            "the driver cannot expand the volume while it is in use", volume=use.name, error=str(error)
                         )
                         return
                 raise

@@ -117,7 +117,7 @@ class Iscsi:
             if target.initiator:
                 self._admin([target.new_interface()], good=_ANY)
                 self._admin(target.interface_settings(self._admin([target.show_interface()])))
-            faults = []
+            errors = []
             for portal in target.portals:
                 try:
                     if portal not in self._sessions(target.iqn):
@@ -127,9 +127,9 @@ class Iscsi:
                         self._admin(target.login(portal, secrets))
                     self._scan(target, portal)
                 except OSError as error:
-                    faults.append(error)
-            if len(faults) == len(target.portals):  # One working path is enough.
-                raise faults[-1]
+                    errors.append(error)
+            if len(errors) == len(target.portals):  # One working path is enough.
+                raise errors[-1]
 
     def _disconnect(self, target: IscsiTarget) -> None:
         disks = self._disks(target)

@@ -45,12 +45,12 @@ class PodNetworks:
             network = self.configuration()
         except CniError as error:
             return str(error)
-        faults = [
+        errors = [
             message for plugin in network.plugins if (message := calling.fault(self._bin, plugin, network.version))
         ]
-        if not faults:
+        if not errors:
             return ""
-        return f"{'; '.join(faults)}: install containernetworking-plugins, or set --cni-bin-dir"
+        return f"{'; '.join(errors)}: install containernetworking-plugins, or set --cni-bin-dir"
 
     def add(self, pod: Attachment, record: Path) -> tuple[str, ...]:
         """Attaches a pod and returns its addresses. Raises CniError. Call `delete` after a failure, too."""

@@ -76,8 +76,8 @@ def find_program() -> str:
 
 def check_program(handler: str, program: str) -> str:
     """Returns the absolute path of a runtime handler's program. Raises StartError."""
-    if faults := dns_label_faults(handler):
-        raise StartError(f"{handler!r} cannot be the handler of a RuntimeClass: {faults[0]}")
+    if errors := dns_label_faults(handler):
+        raise StartError(f"{handler!r} cannot be the handler of a RuntimeClass: {errors[0]}")
     if path := shutil.which(program, path=PATH):
         return str(Path(path).absolute())
     raise StartError(f"the program {program!r} of the runtime handler {handler!r} does not exist or is not executable")

@@ -84,8 +84,8 @@ def remove(call: PluginCall) -> None:
         kernel.enter(Path(call.netns))
         return _ip("link", "delete", call.interface).stderr.strip() if exists(call.interface) else ""
 
-    if call.netns and (fault := kernel.in_new_thread(work)):
-        raise CniError(fault)
+    if call.netns and (error := kernel.in_new_thread(work)):
+        raise CniError(error)
 
 
 def check(call: PluginCall) -> None:
